@@ -13,17 +13,18 @@ func TestJobsOfDatastoresInTheBrowser(t *testing.T) {
 	v := newVisitor(t, "qemu-img")
 	v.visitLab(1)
 	v.write("storage.cfg", "dir: local\n\tpath /run/etcpve/local\n\tcontent images\n")
-	v.onNode(1, `pveagent pvesm add datastore near --path /run/etcpve/near && pveagent pvesm add datastore far --path /run/etcpve/far &&
-		pveagent pvesm add datastore safe --path /run/etcpve/safe --encryption-key autogen &&
+	v.onNode(1, "mkdir /run/etcpve/stores && mount -t tmpfs tmpfs /run/etcpve/stores") // a disk takes minutes to delete their directories
+	v.onNode(1, `pveagent pvesm add datastore near --path /run/etcpve/stores/near && pveagent pvesm add datastore far --path /run/etcpve/stores/far &&
+		pveagent pvesm add datastore safe --path /run/etcpve/stores/safe --encryption-key autogen &&
 		pveagent qm create 100 --memory 16 --scsi0 local:0.01,format=qcow2 && pveagent vzdump 100 --storage near`)
 	v.enterAsRoot()
 
 	v.does("#/storage/n1/near/content", "?vm/100")
-	v.does("Verify", "Verify", ".")
+	v.does("Verify", "?Skip if verified", "Verify", ".")
 	v.prints(1, "pveagent pvesh get /nodes/n1/storage/near/content --output-format json", `"state":"ok"`)
 	v.does("#/storage/n1/far/content", "Copy backups here", "from=near", "Copy backups here", ".", "?vm/100")
 	v.savesPictures("datastore")
-	v.does("Free unused space", "Free unused space", ".")
+	v.does("Free unused space", "?All backups stay", "Free unused space", ".")
 	v.prints(1, "pveagent pvenode task list --typefilter garbage_collection", `OK`)
 
 	v.onNode(1, "pveagent vzdump 100 --storage near")

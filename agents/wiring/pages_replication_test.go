@@ -43,7 +43,8 @@ func (v *visitor) keepsOlderStates() {
 	v.does("Close", "7510-0: Run now", "7510 n2: States")
 	v.until(`all("tbody tr").length === 2`)
 	v.usesPattern("read", 2, 7510, 2)
-	v.does("?pvesr restore 7510", "Close")
+	v.does("*: Restore as new guest", "newid=7519", "Restore", "Close")
+	v.saved("nodes/n2/qemu-server/7519.conf", "vm-7519-disk-0")
 }
 
 func (v *visitor) replicatesSynchronously() {

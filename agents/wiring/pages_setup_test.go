@@ -59,12 +59,35 @@ func (v *visitor) takesFirstSteps() {
 func (v *visitor) restoresFromALivingNode() {
 	v.onNode(1, "pveagent vzdump 100 --storage local && pveagent qm migrate 100 n3")
 	v.does("#/guest/100/backups", "?local (n1)")
+	v.onNode(3, `pveagent pvesm add dir nas --path `+v.dir+`/nas --shared 1 && pveagent qm create 200 --scsi0 nas:0.01 &&
+		pveagent qm create 201 --scsi0 local:0.01 && pveagent pvesr create-local-job 201-0 n2 && pveagent pvesr run --id 201-0`)
 	v.lab.Do("kill", "3")
 	v.does("?may have further backups: local (n3)", "?local (n1)")
 	v.savesPictures("backups-of-a-dead-node")
 	v.does("*: Restore as new guest", "vmid=101", "Restore", ".")
 	v.saved("nodes/n1/qemu-server/101.conf", "size=256M")
 
+	v.recoversGuests()
+
 	v.does("#/node/n3", "Remove from the cluster", "proof=n3", "Remove from the cluster")
 	v.prints(1, "grep -c ring0_addr /etc/pve/corosync.conf", `^2\b`)
+}
+
+// recoversGuests takes one guest from the dead n3 by its shared disk, and one by its copy.
+func (v *visitor) recoversGuests() {
+	v.does("#/guest/200", "Recover", "From shared storage", "target=n1", "Recover", "?Confirm that the node is switched off")
+	v.does("fenced=1", "Recover", ".")
+	v.saved("nodes/n1/qemu-server/200.conf", "nas:200/")
+	v.onNode(1, "pveagent qm start 200 && pveagent qm stop 200")
+	v.does("More", "Change the VMID", "newid=300", "Change the VMID", ".")
+	v.saved("nodes/n1/qemu-server/300.conf", "nas:300/")
+
+	v.does("#/guest/201", "Recover", "From shared storage", "fenced=1", "Recover", "?volumes that only node 'n3' can read")
+	v.does("Cancel", "Recover", "?The copy is")
+	v.savesPictures("recovery")
+	v.does("From the copy on n2", "fenced=1")
+	v.savesPictures("recovery-from-a-copy")
+	v.does("Use this copy", ".")
+	v.saved("nodes/n2/qemu-server/201.conf", "local:201/")
+	v.prints(2, "pveagent qm start 201 && pveagent qm stop 201 && echo started", "started")
 }

@@ -287,8 +287,23 @@ function Losses({ of: g }: { of: Resource }) {
 	);
 }
 
-export const migration = (g: Resource) =>
-	may("VM.Migrate", g) && onlineNodes().length > 1 && { name: t("migrate"), icon: "replication", off: g.unreachable, roomy: true, act: () => migrate(g) };
+const recover = async (g: Resource) => (await import("./views/recovery")).showRecovery(g);
+
+/** The action that gets a guest to another node, which is a recovery while its own is offline. */
+export function migration(g: Resource): Offers[number] {
+	if (!may("VM.Migrate", g)) return false;
+	if (g.unreachable) return { name: t("recover"), icon: "replication", act: () => recover(g) };
+	return onlineNodes().length > 1 && { name: t("migrate"), icon: "replication", roomy: true, act: () => migrate(g) };
+}
+
+const renumber = (g: Resource) =>
+	openForm({
+		title: `${nameOf(g)}: ${t("renumber")}`,
+		method: `POST /etcpve/nodes/{node}/${g.type}/{vmid}/renumber`,
+		of: g,
+		fields: ["newid"],
+		verb: t("renumber"),
+	});
 
 /** The actions on one guest that have no button of their own. */
 export function otherOffers(g: Resource, hasSnapshots = true): Offers {
@@ -303,6 +318,7 @@ export function otherOffers(g: Resource, hasSnapshots = true): Offers {
 		offer("tags", "VM.Config.Options", editTags),
 		offer("highAvailability", "Sys.Console", manage, !!g.template),
 		!!g.lock && isRoot() && offer("unlock", "", unlock),
+		offer("renumber", "VM.Allocate", renumber, isUp(g)),
 		offer("toTemplate", "VM.Allocate", makeTemplate, isUp(g) || !!g.template),
 		offer("remove", "VM.Allocate", destroy, isUp(g)),
 	];

@@ -7,7 +7,7 @@ import { textOf } from "../parts/codec";
 import { Radios } from "../parts/controls";
 import { showPanel } from "../parts/dialog";
 import { isOn } from "../parts/field";
-import { type Editor, Part, Setting, Settings } from "../parts/form";
+import { type Editor, openForm, Part, Setting, Settings } from "../parts/form";
 import { useLoad, useResult } from "../parts/load";
 import { LogView } from "../parts/log";
 import { Register, type Row } from "../parts/register";
@@ -17,6 +17,7 @@ import { run } from "../parts/task";
 import { may } from "../rights";
 import { guestName, guestOf, onlineNodes, type Resource, snapshot, useStore } from "../store";
 import { labelOf, t, valueName } from "../texts";
+import { activateCopy } from "./recovery";
 import { RemoteReplication } from "./remote-replication";
 
 function JobFields({ values, before, set, vmid }: Editor & { vmid?: number }) {
@@ -61,21 +62,30 @@ function LastRun({ state: s }: { state?: Row }) {
 	return <span class="state good">{`${ago(Number(s.last_sync))} (${span(Math.max(1, Number(s.duration ?? 0)))})`}</span>;
 }
 
-/** The states that one copy keeps, each with the command that makes a new guest of it. */
+const restoreState = async (copy: Row, state: Row) =>
+	openForm({
+		title: `${guestName(copy.guest)}: ${t("restoreAsNew")}`,
+		method: "POST /etcpve/nodes/{node}/replication/{vmid}/restore",
+		of: { node: textOf(copy.node), vmid: textOf(copy.guest) },
+		fixed: { state: textOf(state.state) },
+		fields: ["newid"],
+		labels: { force: t("useDamagedCopy") },
+		begin: { newid: String(await ask("GET", "/cluster/nextid")) },
+		verb: t("restore"),
+	});
+
+/** The states that one copy keeps. */
 const States = ({ copy }: { copy: Row }) => (
-	<>
-		<Register
-			name="keptStates"
-			at={at`/etcpve/replicas/${textOf(copy.guest)}`}
-			id="state"
-			rows={(all: Row[]) => all.filter((s) => s.node === copy.node)}
-			columns={["time", "state", "disks"]}
-			cells={{ state: (s) => (s.damaged ? <span class="state warn">{t("mayBeDamaged", textOf(s.state))}</span> : textOf(s.state)) }}
-			form={{ labels: { state: t("name") } }}
-		/>
-		<p>{t("restoreStateHelp", textOf(copy.node))}</p>
-		<code class="text">{`pvesr restore ${copy.guest} NAME NEW-VMID`}</code>
-	</>
+	<Register
+		name="keptStates"
+		at={at`/etcpve/replicas/${textOf(copy.guest)}`}
+		id="state"
+		rows={(all: Row[]) => all.filter((s) => s.node === copy.node)}
+		columns={["time", "state", "disks"]}
+		cells={{ state: (s) => (s.damaged ? <span class="state warn">{t("mayBeDamaged", textOf(s.state))}</span> : textOf(s.state)) }}
+		form={{ labels: { state: t("name") } }}
+		actions={(s) => [may("VM.Clone") && { name: t("restoreAsNew"), act: () => restoreState(copy, s) }]}
+	/>
 );
 
 /** All jobs within the cluster, those of a guest, or those from and to a node. */
@@ -130,7 +140,10 @@ export function LocalReplication({ of }: { of?: Resource }) {
 					notes: (c) => [c.fault, c.takeover, c.omitted, c.stranded, c.kept].filter(Boolean).join("; "),
 				}}
 				form={{ labels: { ha: t("usableByHA"), age: labelOf("age") } }}
-				actions={(c) => [c.age !== undefined && { name: t("keptStates"), act: () => showPanel(copyName(c), <States copy={c} />) }]}
+				actions={(c) => [
+					c.age !== undefined && { name: t("keptStates"), act: () => showPanel(copyName(c), <States copy={c} />) },
+					c.age !== undefined && c.state !== "live" && may("VM.Migrate") && { name: t("activateCopy"), act: () => activateCopy(c) },
+				]}
 			/>
 		</>
 	);
