@@ -63,7 +63,8 @@ mknod whiteout c 0 0; mknod null c 1 3; chown 100000:100000 whiteout null`
 		n.must(os.Chmod(filepath.Dir(scratch), 0o755))
 		n.must(os.Chmod(scratch, 0o755))
 		var archive bytes.Buffer
-		work := at.Job(n.vmid, map[string]string{}, new(task.Log))
+		var said []string
+		work := at.Job(n.vmid, map[string]string{}, new(task.Log).Beside("", func(line string) { said = append(said, line) }))
 		limit := int64(0)
 		if mode == "stop" {
 			limit = 2 << 10
@@ -73,6 +74,9 @@ mknod whiteout c 0 0; mknod null c 1 3; chown 100000:100000 whiteout null`
 		err := dump.Write(t.Context(), work, how, &archive)
 		if err != nil {
 			t.Fatalf("%s: %v", mode, err)
+		}
+		if got, want := strings.Join(said, "\n"), fmt.Sprintf("Total bytes written: %d (", archive.Len()); !strings.Contains(got, want) {
+			t.Errorf("%s: got the log %q, want %q in it", mode, got, want)
 		}
 		if took, least := time.Since(began).Seconds(), float64(archive.Len())/float64(limit<<10); limit > 0 && took < least {
 			t.Errorf("%s: %d bytes in %.2f s, which the limit allows in %.2f s", mode, archive.Len(), took, least)

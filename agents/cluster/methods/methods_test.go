@@ -52,6 +52,22 @@ func measured(t *testing.T) *resttest.Server {
 	return s
 }
 
+func TestANewGuestIsListedWithItsSettingsBeforeItsNextSample(t *testing.T) {
+	tree, s := serve(t)
+	tree.Put("nodes/n1/qemu-server/100.conf", "cores: 3\nmemory: 64\nname: web\n")
+	tree.Put("nodes/n1/lxc/101.conf", "hostname: db\nmemory: 32\n")
+	reserved := func(vmid uint32, name string) string {
+		return sample.Guest{VMID: vmid, Name: name, Status: "stopped", Time: time.Unix(1700000000, 0), CPUs: sample.Count(8), Memory: sample.Count(512 << 20)}.Line()
+	}
+	tree.Put(".rrd", reserved(100, "VM 100")+reserved(101, "CT101"))
+	_, body := s.Send("GET", "/api2/json/cluster/resources?type=vm", resttest.Root, nil)
+	for _, want := range []string{`"maxcpu":3,"maxdisk":0,"maxmem":67108864,"mem":0,"memhost":0,"name":"web"`, `"maxcpu":8,"maxdisk":0,"maxmem":33554432,"mem":0,"memhost":0,"name":"db"`} {
+		if !strings.Contains(body, want) {
+			t.Errorf("got %s, want %s in it", body, want)
+		}
+	}
+}
+
 func TestResourcesAreThoseTheCallerSees(t *testing.T) {
 	vm := `{"cpu":0.5,"disk":0,"diskread":0,"diskwrite":0,"hastate":"started","id":"qemu/100","lock":"backup","maxcpu":1,"maxdisk":0,"maxmem":0,` +
 		`"mem":0,"memhost":0,"name":"web","netin":0,"netout":0,"node":"n1","status":"running","tags":"b;a","template":0,"type":"qemu","uptime":5,"vmid":100}`

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"etcpve/agents/cluster/inventory"
+	guestview "etcpve/agents/guest/view"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/reading"
 	"etcpve/agents/kit/sample"
@@ -56,7 +57,7 @@ type surveyor struct {
 	inventory inventory.Reader
 	labels    reading.Virtual[map[uint32]vmlist.Labels]
 	rows      map[uint32]*row             // of the last survey
-	configs   reading.Files[sample.Guest] // name and template of guests without a sample
+	configs   reading.Files[sample.Guest] // what the files of new guests say
 }
 
 // survey returns one that began after the call, so callers always see their own changes.
@@ -90,9 +91,7 @@ func (d domain) takeSurvey() (s *survey, err error) {
 	}
 	for _, g := range withStrays(s.have.Guests, strays) {
 		f := facts{g, s.have.Sample(g), labels(g), rules.VMs[int(g.VMID)], s.care[services[g.Kind]+":"+strconv.Itoa(int(g.VMID))], false}
-		if f.sample.VMID == 0 { // clients look for a guest by its name right after they made it
-			f.sample, _ = d.surveyor.configs.Read(filepath.Join(d.Tree, g.Path())) // it may have moved or gone
-		}
+		f.sample = d.completeSample(g, f.sample)
 		if at, isStray := strays[g.VMID]; isStray && s.have.Online(at.Node) {
 			f.guest, f.runsAstray = at, true
 		} else if isStray {
@@ -122,11 +121,32 @@ func withStrays(guests []layout.Guest, strays map[uint32]layout.Guest) []layout.
 	return guests
 }
 
+// completeSample adds what the file of a new guest says: clients look for it by its name as soon as
+// its task has ended. It has no sample yet, or one of the empty file that has reserved its VMID.
+func (d domain) completeSample(g layout.Guest, s sample.Guest) sample.Guest {
+	if s.VMID != 0 && (s.Up() || s.Name != guestview.DefaultTitle(g.Kind, g.VMID)) {
+		return s
+	}
+	file, err := d.surveyor.configs.Read(filepath.Join(d.Tree, g.Path()))
+	if err != nil { // it has moved or gone
+		return s
+	}
+	s.Name, s.Template = cmp.Or(file.Name, s.Name), file.Template
+	s.Memory, s.CPUs, s.Disk = file.Memory, cmp.Or(file.CPUs, s.CPUs), file.Disk
+	return s
+}
+
 // configured is what a guest's configuration tells of its first sample.
 func configured(path string, content []byte) sample.Guest {
 	g := guestAt(path)
 	c, _ := guest.Parse(g.Kind, g.VMID, string(content)) // what can be read counts
-	return sample.Guest{Name: cmp.Or(c.Main.Get("name"), c.Main.Get("hostname")), Template: schema.IsTrue(c.Main.Get("template"), false)}
+	v := guestview.Guest{Config: c}
+	s := sample.Guest{Name: cmp.Or(c.Main.Get("name"), c.Main.Get("hostname")), Template: schema.IsTrue(c.Main.Get("template"), false),
+		Memory: sample.Count(int64(v.Memory()) << 20), Disk: sample.Count(v.BootDisk())}
+	if v.CPUs() > 0 { // else all of its node's
+		s.CPUs = sample.Count(v.CPUs())
+	}
+	return s
 }
 
 func (f facts) row(record method.Record) (r *row, err error) {
@@ -134,6 +154,9 @@ func (f facts) row(record method.Record) (r *row, err error) {
 	record["node"], record["template"] = f.guest.Node, method.Flag(f.sample.Template)
 	if f.runsAstray {
 		record["status"] = "running"
+	}
+	if f.sample.VMID != 0 {
+		record["maxmem"], record["maxcpu"], record["maxdisk"] = f.sample.Memory, f.sample.CPUs, f.sample.Disk
 	}
 	record.Put("name", f.sample.Name)
 	record.Put("lock", f.labels.Lock)

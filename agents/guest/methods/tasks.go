@@ -22,6 +22,9 @@ func (d Domain) Task(what string, checks ...Check) func(context.Context, *method
 		if err := a.pass(ctx, what, checks); err != nil {
 			return nil, err
 		}
+		if what == "clone" {
+			return a.HandCreation(ctx, VMIDOf(a.Call, "newid"))
+		}
 		return a.Hand(ctx)
 	})
 }

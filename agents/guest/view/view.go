@@ -62,9 +62,17 @@ func (n Node) VMIDs() (vmids []uint32, err error) {
 // Title is what a guest is called.
 func (g Guest) Title() string {
 	if g.Kind == layout.LXC {
-		return cmp.Or(g.Main.Get("hostname"), fmt.Sprintf("CT%d", g.VMID))
+		return cmp.Or(g.Main.Get("hostname"), DefaultTitle(g.Kind, g.VMID))
 	}
-	return cmp.Or(g.Main.Get("name"), fmt.Sprintf("VM %d", g.VMID))
+	return cmp.Or(g.Main.Get("name"), DefaultTitle(g.Kind, g.VMID))
+}
+
+// DefaultTitle is what a guest without a name is called.
+func DefaultTitle(kind layout.Kind, vmid uint32) string {
+	if kind == layout.LXC {
+		return fmt.Sprintf("CT%d", vmid)
+	}
+	return fmt.Sprintf("VM %d", vmid)
 }
 
 // Memory is what the guest has at most, in MiB.

@@ -70,5 +70,9 @@ func (m Maker) ask(ctx context.Context, c *method.Call, logs string) (any, error
 	if c.Bool("restore") {
 		r.Type = Restore
 	}
-	return task.Asking{Tree: m.At.Tree, Node: m.At.Node, LogDir: logs, Line: c.Line}.Answer(ctx, r)
+	answer, err := task.Asking{Tree: m.At.Tree, Node: m.At.Node, LogDir: logs, Line: c.Line}.Answer(ctx, r)
+	if err == nil {
+		guests.AwaitReservation(ctx, m.At.Tree, m.At.Node, answer, vmid)
+	}
+	return answer, err
 }

@@ -364,6 +364,8 @@ func (w *work) copy(ctx context.Context, archive *vma.Writer) error {
 	}()
 	if err != nil { // a copy that waits for an answer would hold up the end of its QEMU's job
 		_ = stop() // its error comes again below
+	} else {
+		w.Log.Printf("%s", transferred(total, time.Since(p.began)))
 	}
 	return errors.Join(err, w.end(context.WithoutCancel(ctx)), stop())
 }

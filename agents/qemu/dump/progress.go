@@ -1,6 +1,9 @@
 package dump
 
 import (
+	"fmt"
+	"math"
+	"strings"
 	"time"
 
 	"etcpve/agents/kit/task"
@@ -39,4 +42,11 @@ func (p *progress) tell(size int64) func(int64) error {
 		p.said, p.read, p.written = now, read, written
 		return nil
 	}
+}
+
+// transferred is the line from which monitors such as Checkmk take a backup's bandwidth. They
+// divide by its seconds, so those are rounded up.
+func transferred(bytes int64, took time.Duration) string {
+	return fmt.Sprintf("transferred %s in %d seconds (%s/s)", strings.TrimSpace(render.Bytes(float64(bytes), 1)), max(1, int(math.Ceil(took.Seconds()))),
+		render.Bytes(float64(bytes)/max(took.Seconds(), 0.001), 1))
 }

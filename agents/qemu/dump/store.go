@@ -7,7 +7,6 @@ import (
 	"io"
 	"iter"
 	"os"
-	"strings"
 	"sync"
 	"time"
 
@@ -256,6 +255,5 @@ func (w *work) summary(c datastore.Count, total int64, took time.Duration) {
 	if reused > 0 {
 		w.Log.Printf("backup was done incrementally, reused %s", part(reused))
 	}
-	w.Log.Printf("transferred %s in %d seconds (%s/s), stored %s", strings.TrimSpace(render.Bytes(float64(c.Read), 1)), int(took.Seconds()),
-		render.Bytes(float64(c.Read)/max(took.Seconds(), 0.001), 1), render.Bytes(float64(c.Sent), 1))
+	w.Log.Printf("%s, stored %s", transferred(c.Read, took), render.Bytes(float64(c.Sent), 1))
 }

@@ -56,7 +56,7 @@ func (d domain) create(ctx context.Context, c *method.Call) (any, error) {
 			return nil, err
 		}
 	}
-	return a.Hand(ctx)
+	return a.HandCreation(ctx, vmid)
 }
 
 // authorizeCreate authorizes the VM that would result from the given settings and the backup, if

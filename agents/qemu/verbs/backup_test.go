@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -122,7 +123,7 @@ func TestBackupInEveryMode(t *testing.T) {
 			n.do(Start, 100)
 		}
 		log := n.do(backup.Task, 100, "vmid", "100", "mode", c.mode, "compress", c.compress, "prune-backups", "keep-last=2")
-		if !strings.Contains(log, c.want) || !strings.Contains(log, "archive file size:") {
+		if !strings.Contains(log, c.want) || !strings.Contains(log, "archive file size:") || !regexp.MustCompile(`transferred 10\.\d MiB in [1-9]\d* seconds \(.*/s\)\n`).MatchString(log) {
 			t.Errorf("%+v: log\n%s", c, log)
 		}
 		n.status(100, c.running)

@@ -129,14 +129,15 @@ const (
 // An Info is what a list says of a snapshot.
 type Info struct {
 	Snapshot
-	Size        int64           // of the content, before anything was shared
-	Files       []manifest.File // from a server, without their checksums
-	Owner       string
-	Notes       string
-	Verified    string // Sound, Failed or ""
-	VerifiedBy  string // the UPID of the task that found it, if known
-	Fingerprint string // of the key that it is encrypted with
-	Protected   bool
+	Size         int64           // of the content, before anything was shared
+	Files        []manifest.File // from a server, without their checksums
+	ManifestSize int64           // in bytes; 0 if a server does not tell
+	Owner        string
+	Notes        string
+	Verified     string // Sound, Failed or ""
+	VerifiedBy   string // the UPID of the task that found it, if known
+	Fingerprint  string // of the key that it is encrypted with
+	Protected    bool
 }
 
 // A Session writes the files of a new snapshot. Until Finish returns, no list has it.

@@ -134,6 +134,7 @@ func AmendManifest(encoded []byte, key string, value any) ([]byte, error) {
 // Describe fills in what a manifest says of its snapshot. A damaged one counts as a failed
 // verification: the snapshot is listed all the same, because somebody has to remove it.
 func Describe(info *datastore.Info, encoded []byte) {
+	info.ManifestSize = int64(len(encoded))
 	m, err := ParseManifest(encoded)
 	if err != nil {
 		info.Verified = datastore.Failed

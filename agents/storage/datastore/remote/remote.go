@@ -180,7 +180,9 @@ func (l listed) info(namespace string) datastore.Info {
 	i := datastore.Info{Snapshot: datastore.Snapshot{Namespace: namespace, Type: l.Type, ID: l.ID, Time: time.Unix(l.Time, 0).UTC()},
 		Size: l.Size, Owner: l.Owner, Notes: l.Comment, Verified: l.Verification.State, VerifiedBy: l.Verification.UPID, Fingerprint: l.Fingerprint, Protected: l.Protected}
 	for _, f := range l.Files {
-		if f.Name != manifest.Name {
+		if f.Name == manifest.Name {
+			i.ManifestSize = f.Size
+		} else {
 			i.Files = append(i.Files, f)
 		}
 	}

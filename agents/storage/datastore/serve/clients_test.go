@@ -101,8 +101,14 @@ func TestOtherClientsBackUpAnImageFromAPipe(t *testing.T) {
 			if sound, err := store.Proof(t.Logf).Snapshot(t.Context(), found[0].Snapshot, "UPID:n1:0000002A:00000007:69573A25:verify:ds:root@pam:"); !sound || err != nil {
 				t.Errorf("verification: got %v, %v; want a sound backup", sound, err)
 			}
+			stored, err := os.Stat(filepath.Join(server.Dir, found[0].String(), "index.json.blob"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			files := fmt.Sprintf(`[{"filename":"disk.img.fidx","crypt-mode":"none","size":8388708},{"filename":"index.json.blob","crypt-mode":"none","size":%d}]`, stored.Size())
+			server.expect("joe@pve", "GET /backups/files?backup-type=host&backup-id=pc&backup-time=1767323045", files)
 			server.expect("joe@pve", "GET /backups/snapshots", `[{"backup-type":"host","backup-id":"pc","backup-time":1767323045,"size":8388708,`+
-				`"files":[{"filename":"disk.img.fidx","crypt-mode":"none","size":8388708},{"filename":"index.json.blob","crypt-mode":"none"}],"owner":"joe@pve!backup","protected":false,`+
+				`"files":`+files+`,"owner":"joe@pve!backup","protected":false,`+
 				`"verification":{"upid":"UPID:n1:0000002A:00000007:00000000:69573A25:verify:ds:root@pam:","state":"ok"}}]`)
 			server.expect("joe@pve", "GET /backups/groups", `[{"backup-type":"host","backup-id":"pc","last-backup":1767323045,"backup-count":1,`+
 				`"files":["disk.img.fidx","index.json.blob"],"owner":"joe@pve!backup"}]`)

@@ -27,7 +27,7 @@ func (p *openStore) groups() (any, error) {
 		g.Count++
 		if at := i.Time.Unix(); at > g.Last {
 			g.Last, g.Files = at, nil
-			for _, f := range showFiles(i.Files) {
+			for _, f := range showFiles(i) {
 				g.Files = append(g.Files, f.Name)
 			}
 		}

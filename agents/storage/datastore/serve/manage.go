@@ -176,7 +176,7 @@ type shownFile struct {
 }
 
 func show(i datastore.Info) shown {
-	s := shown{Type: i.Type, ID: i.ID, Time: i.Time.Unix(), Size: i.Size, Files: showFiles(i.Files), Owner: i.Owner, Protected: i.Protected, Fingerprint: i.Fingerprint}
+	s := shown{Type: i.Type, ID: i.ID, Time: i.Time.Unix(), Size: i.Size, Files: showFiles(i), Owner: i.Owner, Protected: i.Protected, Fingerprint: i.Fingerprint}
 	s.Comment, _, _ = strings.Cut(i.Notes, "\n")
 	if i.Verified == datastore.Sound || i.Verified == datastore.Failed {
 		s.Verification = &manifest.Result{State: i.Verified, UPID: manifest.ServerUPID(i.VerifiedBy)}
@@ -185,11 +185,11 @@ func show(i datastore.Info) shown {
 }
 
 // showFiles lists the files of a manifest, and the manifest itself.
-func showFiles(listed []manifest.File) (files []shownFile) {
-	for _, f := range listed {
+func showFiles(i datastore.Info) (files []shownFile) {
+	for _, f := range i.Files {
 		files = append(files, shownFile{f.Name, f.Crypt, f.Size})
 	}
-	return append(files, shownFile{Name: manifest.Name, Crypt: manifest.None})
+	return append(files, shownFile{manifest.Name, manifest.None, i.ManifestSize})
 }
 
 // collectGarbage refuses "proxmox-backup-client garbage-collect" and names the command to use instead.
@@ -219,40 +219,40 @@ func (p *openStore) one() (datastore.Snapshot, error) {
 	return n, err
 }
 
-// about reads the manifest of a snapshot.
-func (p *openStore) about() (*manifest.Manifest, datastore.Snapshot, error) {
+// readManifest returns the manifest of a snapshot, and the size of its file in bytes.
+func (p *openStore) readManifest() (*manifest.Manifest, int64, error) {
 	n, err := p.one()
 	if err != nil {
-		return nil, n, err
+		return nil, 0, err
 	}
 	source, err := p.store.Open(p.Context(), n)
 	if err != nil {
-		return nil, n, err
+		return nil, 0, err
 	}
 	defer source.Close()
 	encoded, err := source.File(p.Context(), manifest.Name)
 	if err != nil {
-		return nil, n, err
+		return nil, 0, err
 	}
 	var everybody *blob.Key
 	text, err := everybody.Decode(encoded)
 	if err != nil {
-		return nil, n, err
+		return nil, 0, err
 	}
 	m, err := manifest.Parse(text, nil)
-	return m, n, err
+	return m, int64(len(encoded)), err
 }
 
 func (p *openStore) files() (any, error) {
-	m, _, err := p.about()
+	m, size, err := p.readManifest()
 	if err != nil {
 		return nil, err
 	}
-	return showFiles(m.Files), nil
+	return showFiles(datastore.Info{Files: m.Files, ManifestSize: size}), nil
 }
 
 func (p *openStore) notes() (any, error) {
-	m, _, err := p.about()
+	m, _, err := p.readManifest()
 	if err != nil {
 		return nil, err
 	}
