@@ -30,6 +30,7 @@ const patience = 5 * time.Minute
 // A Guest looks at the disks of one backup at a time.
 type Guest struct {
 	dir     string
+	builder string        // the script that fills dir
 	scratch string        // where the disks of a compressed backup are while they are read
 	turn    chan struct{} // held by whoever starts, asks or ends it
 	now     *session      // nil while there is none
@@ -38,10 +39,10 @@ type Guest struct {
 	shut func()
 }
 
-// New returns the guest whose kernel and initrd are in a directory.
+// New returns the guest whose kernel and initrd are in a directory, or are built there at its first start.
 func New(dir string) *Guest {
 	open, shut := context.WithCancel(context.Background())
-	return &Guest{dir: dir, scratch: spill.Dir, turn: make(chan struct{}, 1), open: open, shut: shut}
+	return &Guest{dir: dir, builder: installedBuilder(), scratch: spill.Dir, turn: make(chan struct{}, 1), open: open, shut: shut}
 }
 
 // Close ends the guest for good, also in the middle of an answer.
@@ -126,9 +127,9 @@ var diskName = regexp.MustCompile(`^[a-z0-9-]{1,20}$`)
 
 // start starts a guest with disks. What it writes to them goes with it.
 func (g *Guest) start(ctx context.Context, cancel func(), open filerestore.Opener) (*session, error) {
-	kernel, initrd := filepath.Join(g.dir, "kernel"), filepath.Join(g.dir, "files.img")
-	if _, err := os.Stat(initrd); err != nil {
-		return nil, fmt.Errorf("the helper VM for file restore is missing: run guest/make-initrd: %w", err)
+	kernel, initrd, err := g.bootFiles()
+	if err != nil {
+		return nil, err
 	}
 	disks, done, err := open(ctx)
 	if err != nil {
