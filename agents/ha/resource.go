@@ -9,6 +9,7 @@ type Resource struct {
 	Failback    bool
 	MaxRestart  int
 	MaxRelocate int
+	NoRebalance bool // automatic balancing leaves it where it is
 }
 
 // DefaultResource is a resource of which nothing but its id is configured.

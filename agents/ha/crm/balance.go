@@ -2,6 +2,7 @@ package crm
 
 import (
 	"fmt"
+	"slices"
 
 	"etcpve/agents/ha"
 	"etcpve/agents/ha/schedule"
@@ -50,12 +51,12 @@ func (r *round) inMotion() bool {
 }
 
 // bundles lists what can be moved: started services with their companions, if
-// they are on one node. While one is on a node that is away, nothing can: where it
-// will be is not known yet.
+// they are on one node and none has auto-rebalance off. While one is on a node that is
+// away, nothing can: where it will be is not known yet.
 func (r *round) bundles() (all []schedule.Bundle, err error) {
 	for _, sid := range r.sids {
 		members := r.bundle(sid)
-		if members == nil {
+		if members == nil || slices.ContainsFunc(members, func(sid string) bool { return r.view.Resources[sid].NoRebalance }) {
 			continue
 		}
 		node := r.status.Services[sid].Node

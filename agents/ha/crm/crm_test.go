@@ -388,6 +388,29 @@ func (f *flaky) Commit(Outcome) error {
 	return f.err
 }
 
+func TestBalancingLeavesResourcesWithoutAutoRebalance(t *testing.T) {
+	const together = "resource-affinity: pair\n\taffinity positive\n\tresources vm:1,vm:2\n"
+	for _, c := range []struct{ fixed, rules, want string }{
+		{"vm:1 vm:2 vm:3", "", "vm:1 started n1, vm:2 started n1, vm:3 started n1"},
+		{"vm:1 vm:3", "", "vm:1 started n1, vm:2 started n2, vm:3 started n1"},
+		{"vm:3", together, "vm:1 started n2, vm:2 started n2, vm:3 started n1"},
+		{"vm:2 vm:3", together, "vm:1 started n1, vm:2 started n1, vm:3 started n1"},
+	} {
+		settings := ha.DefaultSettings
+		settings.Scheduler, settings.Rebalance.Enabled = string(schedule.Static), true
+		w := newWorld(2, settings)
+		w.Rules = c.rules
+		for _, sid := range []string{"vm:1", "vm:2", "vm:3"} {
+			w.add(sid, "n1", func(r *ha.Resource) { r.NoRebalance = strings.Contains(c.fixed, sid) })
+			w.Services[sid] = schedule.Service{MaxCPU: 200, MaxMem: 1 << 40}
+		}
+		w.rounds(20)
+		if got := w.states(); got != c.want {
+			t.Errorf("without %s: got %s, want %s", c.fixed, got, c.want)
+		}
+	}
+}
+
 // BenchmarkRound measures a master's round with 5,000 services on 32 nodes: at
 // rest, and when a node with 156 of them is recovered.
 func BenchmarkRound(b *testing.B) {

@@ -124,6 +124,12 @@ var options = map[string]func(*ha.Resource, string) bool{
 		}
 		return known
 	},
+	"auto-rebalance": func(r *ha.Resource, v string) bool {
+		allowed := !r.NoRebalance
+		known := truth(&allowed, v)
+		r.NoRebalance = !allowed
+		return known
+	},
 	"group":        func(r *ha.Resource, v string) bool { r.Group = v; return true },
 	"failback":     func(r *ha.Resource, v string) bool { return truth(&r.Failback, v) },
 	"max_restart":  func(r *ha.Resource, v string) bool { return whole(&r.MaxRestart, v) },

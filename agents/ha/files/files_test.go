@@ -30,14 +30,14 @@ func treeOf(t *testing.T, content map[string]string) Tree {
 func TestResourcesAreThoseWhoseGuestExists(t *testing.T) {
 	tree := treeOf(t, map[string]string{
 		"nodes/n1/qemu-server/100.conf": "", "nodes/n2/lxc/101.conf": "", "nodes/n2/lxc/notes.txt": "",
-		Resources: "vm: 100\n\tstate disabled\n\tfailback 0\n\tmax_restart 5\n\nct: 101\n\tgroup g\n\nvm: 102\n\nct: 100\n",
+		Resources: "vm: 100\n\tstate disabled\n\tfailback 0\n\tauto-rebalance 0\n\tmax_restart 5\n\nct: 101\n\tgroup g\n\nvm: 102\n\nct: 100\n",
 	})
 	all, err := tree.Configured()
 	if err != nil {
 		t.Fatal(err)
 	}
 	want := map[string]ha.Resource{
-		"vm:100": {Node: "n1", Request: ha.WantDisabled, MaxRestart: 5, MaxRelocate: 1},
+		"vm:100": {Node: "n1", Request: ha.WantDisabled, MaxRestart: 5, MaxRelocate: 1, NoRebalance: true},
 		"ct:101": {Node: "n2", Request: ha.WantStarted, Group: "g", Failback: true, MaxRestart: 1, MaxRelocate: 1},
 	}
 	if fmt.Sprint(all) != fmt.Sprint(want) {

@@ -108,12 +108,13 @@ func name(key string) schema.Keys { return schema.Keys{key: names()[key]} }
 // resource is the settings of a resource.
 func resource() schema.Keys {
 	return schema.Keys{
-		"state":        schema.Choice("started", "stopped", "enabled", "disabled", "ignored").Else("started").Help("The state in which HA should keep the resource."),
-		"failback":     schema.Bool().Else(1).Help("Move the resource back when a node with a higher priority in its rules becomes available."),
-		"group":        schema.Named("pve-configid").Help("The HA group of the resource. Only for clusters that do not use HA rules yet."),
-		"max_restart":  schema.Integer().Min(0).Else(1).Help("Maximum number of restart attempts on the same node after a failed start."),
-		"max_relocate": schema.Integer().Min(0).Else(1).Help("Maximum number of attempts to relocate the resource to another node after a failed start."),
-		"comment":      schema.Text().Long(4096).Help("A free-form comment."),
+		"state":          schema.Choice("started", "stopped", "enabled", "disabled", "ignored").Else("started").Help("The state in which HA should keep the resource."),
+		"failback":       schema.Bool().Else(1).Help("Move the resource back when a node with a higher priority in its rules becomes available."),
+		"auto-rebalance": schema.Bool().Else(1).Help("Let automatic balancing move the resource."),
+		"group":          schema.Named("pve-configid").Help("The HA group of the resource. Only for clusters that do not use HA rules yet."),
+		"max_restart":    schema.Integer().Min(0).Else(1).Help("Maximum number of restart attempts on the same node after a failed start."),
+		"max_relocate":   schema.Integer().Min(0).Else(1).Help("Maximum number of attempts to relocate the resource to another node after a failed start."),
+		"comment":        schema.Text().Long(4096).Help("A free-form comment."),
 	}
 }
 

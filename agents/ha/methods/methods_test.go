@@ -7,7 +7,10 @@ import (
 	"etcpve/agents/rest/resttest"
 )
 
-func TestMethodsAreThoseOfProxmoxVE(t *testing.T) { methodtest.Check(t, Table("", ""), nil) }
+func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
+	const newer = "of Proxmox VE 9.2, which is newer than the recorded API"
+	methodtest.Check(t, Table("", ""), map[string]string{"POST /cluster/ha/resources: auto-rebalance": newer, "PUT /cluster/ha/resources/{sid}: auto-rebalance": newer})
+}
 
 func TestServicesUnderHighAvailability(t *testing.T) {
 	denied := `null,"message":"Permission check failed (/, Sys.`
@@ -24,8 +27,8 @@ func TestServicesUnderHighAvailability(t *testing.T) {
 		{"PUT /cluster/ha/resources/vm:100 comment=a%0Ab", `null,"message":"Parameter verification failed.\n","errors":{"comment":`, ""},
 		{"GET /cluster/ha/resources?type=lxc", `null,"message":"Parameter verification failed`, ""},
 		{"GET /cluster/ha/status/current", `[{"id":"quorum","node":"n1","quorate":1,"status":"OK","type":"quorum"},` +
-			`{"failback":1,"id":"service:ct:101","max_relocate":3,"max_restart":1,"node":"n2","request_state":"stopped","sid":"ct:101","state":"queued","status":"ct:101 (n2, queued)","type":"service"},` +
-			`{"failback":1,"id":"service:vm:100","max_relocate":1,"max_restart":5,`, denied},
+			`{"auto-rebalance":1,"failback":1,"id":"service:ct:101","max_relocate":3,"max_restart":1,"node":"n2","request_state":"stopped","sid":"ct:101","state":"queued","status":"ct:101 (n2, queued)","type":"service"},` +
+			`{"auto-rebalance":1,"failback":1,"id":"service:vm:100","max_relocate":1,"max_restart":5,`, denied},
 		{"POST /cluster/ha/rules type=node-affinity&rule=rr&resources=vm:100&nodes=n1", `null}`, denied},
 		{"GET /cluster/ha/rules", `[{"digest":"5c8e5703dfba3b61663fd748b8ce9f055f7c82c1","enabled":1,"nodes":"n1","order":1,"resources":"vm:100","rule":"rr","state":"in use","type":"node-affinity"}]}`, denied},
 		{"GET /cluster/ha/rules/rr", `{"digest":"5c8e5703dfba3b61663fd748b8ce9f055f7c82c1","enabled":1,"nodes":"n1"`, denied},

@@ -126,6 +126,7 @@ func serviceRecords(status ha.ManagerStatus, configured map[string]ha.Resource) 
 		r["node"], r["state"], r["status"] = node, state, fmt.Sprintf("%s (%s, %s)", sid, node, state)
 		if c, found := configured[sid]; found {
 			r["request_state"], r["max_restart"], r["max_relocate"], r["failback"] = c.Request, c.MaxRestart, c.MaxRelocate, method.Flag(c.Failback)
+			r["auto-rebalance"] = method.Flag(!c.NoRebalance)
 			r.Put("group", c.Group)
 		}
 		all = append(all, r)

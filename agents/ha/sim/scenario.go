@@ -116,6 +116,7 @@ func (s *Scenario) readResources(text []byte) error {
 		State       string  `json:"state"`
 		Group       string  `json:"group"`
 		Failback    *number `json:"failback"`
+		Rebalance   *number `json:"auto-rebalance"`
 		MaxRestart  *number `json:"max_restart"`
 		MaxRelocate *number `json:"max_relocate"`
 	}
@@ -137,6 +138,7 @@ func (s *Scenario) readResources(text []byte) error {
 			Request:     request,
 			Group:       c.Group,
 			Failback:    c.Failback.or(1) != 0,
+			NoRebalance: c.Rebalance.or(1) == 0,
 			MaxRestart:  int(c.MaxRestart.or(1)),
 			MaxRelocate: int(c.MaxRelocate.or(1)),
 		}

@@ -182,7 +182,8 @@ func TestRulesAreShownWithWhatIsWrong(t *testing.T) {
 }
 
 func TestCommandsAreThoseOfProxmoxVE(t *testing.T) {
-	clitest.Check(t, New(""), nil)
+	const newer = "of Proxmox VE 9.2, which is newer than the recorded commands"
+	clitest.Check(t, New(""), map[string]string{"add: --auto-rebalance is no option of Proxmox VE": newer, "set: --auto-rebalance is no option of Proxmox VE": newer})
 }
 
 func TestGeneratedTextsAreCurrent(t *testing.T) { clitest.Generated(t, New("")) }

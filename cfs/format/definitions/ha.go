@@ -10,16 +10,17 @@ var HAResources = &section.Definition{
 	ID:        named("pve-vmid"), // of the guest
 	IDsByType: true,
 	Base: schema.Keys{
-		"comment":      text(4096).Help("Free-form comment."),
-		"failback":     boolean().Help("Move the guest back when a node with a higher priority comes online; the default is 1."),
-		"group":        named("pve-configid").Help("HA group of the resource; the legacy form of a node affinity rule."),
-		"max_relocate": integer(0).Help("How often HA tries another node after the guest has failed to start; the default is 1."),
-		"max_restart":  integer(0).Help("How often HA retries a failed start on the same node; the default is 1."),
-		"state":        oneOf("started stopped enabled disabled ignored").Help("Requested state: started (the default), stopped, disabled (stopped and not recovered), or ignored (left alone by HA)."),
+		"auto-rebalance": boolean().Help("Let automatic balancing move the guest; the default is 1."),
+		"comment":        text(4096).Help("Free-form comment."),
+		"failback":       boolean().Help("Move the guest back when a node with a higher priority comes online; the default is 1."),
+		"group":          named("pve-configid").Help("HA group of the resource; the legacy form of a node affinity rule."),
+		"max_relocate":   integer(0).Help("How often HA tries another node after the guest has failed to start; the default is 1."),
+		"max_restart":    integer(0).Help("How often HA retries a failed start on the same node; the default is 1."),
+		"state":          oneOf("started stopped enabled disabled ignored").Help("Requested state: started (the default), stopped, disabled (stopped and not recovered), or ignored (left alone by HA)."),
 	},
 	Types: kinds(map[string]string{
-		"ct": "comment? failback? group? max_relocate? max_restart? state?",
-		"vm": "comment? failback? group? max_relocate? max_restart? state?",
+		"ct": "auto-rebalance? comment? failback? group? max_relocate? max_restart? state?",
+		"vm": "auto-rebalance? comment? failback? group? max_relocate? max_restart? state?",
 	}),
 }
 
