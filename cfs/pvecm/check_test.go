@@ -58,6 +58,40 @@ func TestCheckListsDifferences(t *testing.T) {
 	}
 }
 
+// TestCheckKnowsTheKeysOfProxmoxVE92 has each key, type and CPU model that the API of 9.2 has beyond the
+// recorded one. It is either supported, or listed.
+func TestCheckKnowsTheKeysOfProxmoxVE92(t *testing.T) {
+	dir := writeTree(t, map[string]string{
+		"nodes/a/qemu-server/100.conf":  "cpu: DiamondRapids,flags=+aes\n",
+		"nodes/a/qemu-server/101.conf":  "cpu: EPYC-Genoa\n",
+		"virtual-guest/cpu-models.conf": "cpu-model: own\n\treported-model EPYC-Turin\n",
+		"ha/resources.cfg":              "vm: 100\n\tauto-rebalance 0\n",
+		"ha/rules.cfg":                  "node-affinity: avoid\n\tresources vm:100\n\tnodes a\n\taffinity negative\n",
+		"priv/acme/plugins.cfg":         "dns: own\n\tapi hetznercloud\n",
+		"sdn/zones.cfg":                 "evpn: zone\n\tcontroller one\n\tvrf-vxlan 1\n\tsecondary-controllers two\n",
+		"sdn/controllers.cfg": "evpn: one\n\tasn 65000\n\tpeers 192.0.2.1\n\tbgp-mode external\n\tnodes a\n\tpeer-group-name own\n" +
+			"\troute-map-in in\n\troute-map-out out\n",
+		"sdn/fabrics.cfg": "ospf_fabric: ospf\n\tarea 0\n\tip_prefix 192.0.2.0/24\n\tredistribute source=static\n\troute_filter own\n\n" +
+			"ospf_node: ospf_a\n\tip 192.0.2.1\n\tinterfaces name=eth1,network_type=broadcast\n\nwireguard_fabric: wg\n\nbgp_fabric: bgp\n",
+		"sdn/route-maps.cfg": "route-map-entry: in_1\n", "sdn/prefix-lists.cfg": "prefix-list: own\n", "priv/wg-keys.cfg": "wg_a key\n",
+	})
+	out, _ := pvecm(t, "", "check", dir)
+	for listed := range strings.FieldsSeq(`DiamondRapids EPYC-Turin secondary-controllers bgp-mode nodes: peer-group-name route-map-in route-map-out
+		redistribute route_filter network_type wireguard_fabric bgp_fabric route-maps.cfg prefix-lists.cfg wg-keys.cfg`) {
+		if !strings.Contains(out, listed) {
+			t.Errorf("%s is not listed:\n%s", listed, out)
+		}
+	}
+	for _, supported := range []string{"101.conf", "ha/", "priv/acme"} {
+		if strings.Contains(out, supported) {
+			t.Errorf("%s is listed, but it is supported:\n%s", supported, out)
+		}
+	}
+	if out, _ := pvecm(t, "", "check", dir, "--qemu", "10.1"); strings.Contains(out, "EPYC-Turin") || !strings.Contains(out, "DiamondRapids") {
+		t.Errorf("with QEMU 10.1: want only the model DiamondRapids listed:\n%s", out)
+	}
+}
+
 func TestCheckPassesAnOrdinaryTreeAndRefusesAnotherDirectory(t *testing.T) {
 	dir := writeTree(t, map[string]string{"nodes/a/qemu-server/100.conf": "machine: q35\nscsi0: local:100/vm-100-disk-0.raw\n"})
 	if out, code := pvecm(t, "", "check", dir); code != 0 {

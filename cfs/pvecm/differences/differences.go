@@ -87,6 +87,8 @@ func ofFile(path, content, qemu string) []text.Error {
 		return []text.Error{{File: path, Message: fileNotes[path]}}
 	case path == corosync.File:
 		return ofCluster(content)
+	case path == customModelsFile:
+		return ofCustomModels(content, qemu)
 	case path == "storage.cfg":
 		return ofStorages(path, content)
 	}

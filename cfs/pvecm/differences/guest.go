@@ -36,6 +36,10 @@ func ofGuest(g layout.Guest, content, qemu string) (all []text.Error) {
 	if pinned := version.FindString(machine); isNewer(pinned, qemu) {
 		note("machine", "version %s is newer than QEMU %s, so the guest will see slightly different hardware", pinned, qemu)
 	}
+	cpu, _ := config.Main.Values(g.Kind, "cpu") // the syntax check reports its problems
+	if problem := missingCPUModel(cpu["cputype"], qemu); problem != "" {
+		note("cpu", "%s", problem)
+	}
 	if !config.Main.Has("efidisk0") || config.Main.Get("bios") != "ovmf" {
 		return all
 	}
