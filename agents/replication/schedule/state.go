@@ -19,7 +19,9 @@ func ownProcess() host.Process {
 }
 
 // IsRunning reports whether a process runs the job now.
-func (s State) IsRunning() bool { return s.Process.PID != 0 && lastboot.StillRuns(s.Process, s.LastTry) }
+func (s State) IsRunning() bool {
+	return s.Process.PID != 0 && lastboot.StillRuns(s.Process, s.LastTry)
+}
 
 // Files keep each job's state and log in a file.
 type Files struct {
