@@ -291,6 +291,9 @@ func TestTheLastCopyOfALostOrTruncatedDiskIsKept(t *testing.T) {
 			})
 			test.damage(from)
 			from.checkSources()
+			if _, err := os.Stat(filepath.Join(from.node.Tree, requestPath("100-0"))); err != nil && name == "lost, deleted" {
+				t.Errorf("the check has not asked for a run: %v", err)
+			}
 			to.change(func(r *replica.Record) { r.Copies["n2"] = from.record().Copies["n3"] })
 			to.run('b', test.then...)
 			to.expectKept(test.want)

@@ -256,12 +256,18 @@ func TestOnlyTheJournalOfTheSameDriveIsResumed(t *testing.T) {
 }
 
 func TestWorkOnAGuestWithALostVolumeLeavesItsCopyInSync(t *testing.T) {
-	for name, test := range map[string]struct{ isLostBefore, isLostAfter, want bool }{
-		"lost all the time": {true, true, true}, "lost meanwhile": {false, true, false}, "restored": {true, false, false},
+	for name, test := range map[string]struct {
+		isLostBefore, isLostAfter bool
+		key, edit                 string
+		want                      bool
+	}{
+		"lost all the time": {true, true, "scsi0", "", true}, "lost meanwhile": {false, true, "scsi0", "", false}, "restored": {true, false, "scsi0", "", false},
+		"only an unused volume": {true, true, "unused0", "", false}, "work with an effect": {true, true, "scsi0", "parent: one\n", false},
 	} {
 		c := newCluster(t)
 		c.send('a', disk0) // which only creates the volume
-		c.putGuest("n2", "scsi0: "+disk0+"\n")
+		config := test.key + ": " + disk0 + "\n"
+		c.putGuest("n2", config)
 		c.change(func(r *replica.Record) {
 			r.Node, r.Copies = "n2", map[string]replica.Copy{"n3": {Time: 1, InSync: true, Disks: map[string]replica.Disk{"scsi0": {Volume: disk0, Source: disk0}}}}
 		})
@@ -274,6 +280,7 @@ func TestWorkOnAGuestWithALostVolumeLeavesItsCopyInSync(t *testing.T) {
 		resume, err := c.keeper().guest.PauseReplication(t.Context(), 100)
 		c.must(err)
 		setLost(test.isLostAfter)
+		c.putGuest("n2", test.edit+config)
 		if resume(); c.record().Copies["n3"].InSync != test.want {
 			t.Errorf("%s: the copy is in sync: %t, want %t", name, !test.want, test.want)
 		}

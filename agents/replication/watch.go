@@ -134,7 +134,7 @@ func (n Node) hasChangedSinceRun(ctx context.Context, j Job) bool {
 }
 
 // checkSources records which replicated volumes this node's stopped guests have lost, so that no run deletes
-// their last copy. A copy that has lost its job no longer counts as in sync, because nothing would check that.
+// their last copy, and asks for a run, whose failure tells the operator. A copy that has lost its job no longer counts as in sync, because nothing would check that.
 func (n Node) checkSources(ctx context.Context, w wanted.State) (failures error) {
 	for _, j := range w.Jobs {
 		guest := n.guest(j.Kind, j.VMID)
@@ -143,7 +143,9 @@ func (n Node) checkSources(ctx context.Context, w wanted.State) (failures error)
 		}
 		if ctx, release, err := n.Turns.Take(ctx, j.VMID); err == nil { // else a task is changing the volumes
 			failures = errors.Join(failures, guest.RecordVolumeFaults(ctx, guest.FindVolumeFaults(ctx)))
-			release()
+			if release(); !j.Disabled {
+				failures = errors.Join(failures, Request(n.Tree, j.ID))
+			}
 		}
 	}
 	for vmid, g := range w.Guests {

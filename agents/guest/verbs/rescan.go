@@ -22,6 +22,9 @@ func (j Work) Rescan(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := j.RecordVolumeFaults(ctx, j.FindVolumeFaults(ctx)); err != nil { // before the new sizes hide them
+		return err
+	}
 	found, err := j.unnamed(ctx)
 	if err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/notification"
 	"etcpve/agents/replication"
 	"etcpve/agents/replication/methods"
 	"etcpve/agents/replication/remote"
@@ -65,8 +66,13 @@ func runner(n replication.Node) func(context.Context, *cli.Call) error {
 		if schema.IsTrue(c.Values["verbose"], false) {
 			line = func(text string) { fmt.Fprintln(c.Out, text) }
 		}
-		if !schema.IsTrue(c.Values["mail"], false) {
-			n.Notify = nil
+		if notify := n.Notify; notify != nil && !schema.IsTrue(c.Values["mail"], false) {
+			n.Notify = func(ctx context.Context, e notification.Event) error {
+				if e.Severity == "error" { // the caller sees the failure, but not a repair
+					return nil
+				}
+				return notify(ctx, e)
+			}
 		}
 		return n.RunNow(ctx, c.Values["id"], schema.IsTrue(c.Values["verify"], false), line)
 	}
