@@ -51,11 +51,10 @@ func (d domain) arrivals() []method.Method {
 // strange are signs that names should not have.
 var strange = regexp.MustCompile(`[^-a-zA-Z0-9_.]`)
 
-// targetVolume returns the volume that a call names, and where its file is to be stored.
-func (d domain) targetVolume(ctx context.Context, c *method.Call) (id string, to destination, err error) {
-	content, name := c.Values["content"], c.Values["filename"]
+// targetVolume returns the volume for a file that arrives under a name, and where it is to be stored.
+func (d domain) targetVolume(ctx context.Context, storageID, content, name string) (id string, to destination, err error) {
 	name = strange.ReplaceAllString(name[strings.LastIndexAny(name, `/\`)+1:], "_")
-	s, _, err := d.Activate(ctx, c.Values["storage"])
+	s, _, err := d.Activate(ctx, storageID)
 	if err == nil {
 		err = s.Keeps(content)
 	}
@@ -126,7 +125,7 @@ const (
 
 // upload keeps a file as it comes. The task gives it its name, if it is what it should be.
 func (d domain) upload(ctx context.Context, c *method.Call, file io.Reader) (any, error) {
-	id, to, err := d.targetVolume(ctx, c)
+	id, to, err := d.targetVolume(ctx, c.Values["storage"], c.Values["content"], c.Values["filename"])
 	if err != nil {
 		return nil, err
 	}
