@@ -95,24 +95,29 @@ func (f Files) Remove(ctx context.Context, path string) error {
 	})
 }
 
-// make writes a file that must not be there yet. When the daemon ends meanwhile,
-// it may have made the file, empty.
+// make writes a file that must not be there yet. An attempt that pmxcfs did not answer may have created
+// the file, empty or complete. A restarted pmxcfs may learn of that only with the next attempt.
 func (f Files) make(ctx context.Context, path, content string) error {
 	path = filepath.Join(f.Tree, path)
-	mine := false
-	return f.Patiently(ctx, func() error {
-		mode := os.O_CREATE | os.O_WRONLY | os.O_EXCL
-		if info, err := treefile.Stat(path); mine && err == nil && (info.Size() == 0 || info.Size() == int64(len(content))) {
-			mode = os.O_WRONLY | os.O_TRUNC
+	mayBeOurs := false
+	attempt := func() error {
+		file, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_EXCL, 0o640)
+		if mayBeOurs && errors.Is(err, os.ErrExist) {
+			switch text, e := treefile.ReadFile(path); {
+			case treefile.IsDisconnected(e):
+				return e
+			case e == nil && (len(text) == 0 || string(text) == content):
+				file, err = os.OpenFile(path, os.O_WRONLY|os.O_TRUNC, 0)
+			}
 		}
-		f, err := os.OpenFile(path, mode, 0o640)
-		if err == nil {
-			_, err = f.WriteString(content)
-			err = errors.Join(err, f.Close())
+		mayBeOurs = mayBeOurs || err == nil || treefile.IsUnanswered(err)
+		if err != nil {
+			return err
 		}
-		mine = mine || treefile.IsDisconnected(err)
-		return err
-	})
+		_, err = file.WriteString(content)
+		return errors.Join(err, file.Close())
+	}
+	return f.Patiently(ctx, func() error { return treefile.Do(path, attempt) })
 }
 
 // Configurations lists those of all guests of the cluster, relative to the tree,
