@@ -40,7 +40,6 @@ var readersOfFiles = map[string]string{
 	"remote-replication.cfg":        "agents/replication/remote agents/guest/replica",
 	"domains.cfg":                   "agents/access plugins/realm",
 	"alerts.cfg":                    "agents/alerts",
-	"cloud-images.cfg":              "agents/storage/cloudimage",
 	"maintenance.cfg":               "cfs/format/maintenance",
 	"status.cfg":                    "agents/statistics",
 	"ha/resources.cfg":              "agents/ha",

@@ -8,7 +8,6 @@ import (
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/guest"
-	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
@@ -66,9 +65,6 @@ func (j Authorizer) inherited() error {
 
 // Template authorizes the use of a container template, an image or a backup.
 func (j Authorizer) Template(name string) error {
-	if schema.IsImageName(name) { // root has chosen where a name leads
-		return nil
-	}
 	if strings.HasPrefix(name, "docker://") {
 		return j.use("/nodes/"+j.Storages.Node, "Sys.AccessNetwork")
 	}

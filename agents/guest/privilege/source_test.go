@@ -63,9 +63,6 @@ func TestASystemInAFileNeedsTheRightsOfItsMethod(t *testing.T) {
 		"ostemplate: docker://a/b:1":    {{"/nodes/n1 Sys.AccessNetwork"}, {"/vms/100 VM.Allocate"}},
 		"ostemplate: own:vztmpl/a.tar":  {{"/storage/own Datastore.Allocate", "/storage/own Datastore.AllocateSpace", "/storage/own Datastore.Audit"}},
 
-		"ostemplate: debian/13":              {{"/vms/100 VM.Allocate"}},
-		"scsi0: own:0,import-from=debian/13": {{"/storage/own Datastore.AllocateSpace"}},
-
 		"scsi0: own:0,import-from=own:900/base-900-disk-0.raw": {{"/vms/900 VM.Clone"}},
 		"scsi0: own:0,import-from=https://example.org/a,checksum=sha256:" + strings.Repeat("0", 64): {
 			{"/nodes/n1 Sys.AccessNetwork", "/ Sys.Modify"}, {"/storage/own Datastore.AllocateTemplate"}},
@@ -77,11 +74,6 @@ func TestASystemInAFileNeedsTheRightsOfItsMethod(t *testing.T) {
 			if authorize(text, rights) == nil {
 				t.Errorf("%s: allowed without %v", text, rights)
 			}
-		}
-	}
-	for _, text := range []string{"ostemplate: debian/13", "scsi0: own:0,import-from=debian/13"} {
-		if err := authorize(text, lacking{"/nodes/n1 Sys.AccessNetwork", "/ Sys.Modify", "/storage/own Datastore.AllocateTemplate"}); err != nil {
-			t.Errorf("%s: got %v, want a name to need no right to download", text, err)
 		}
 	}
 	for _, text := range []string{"clone-from: 901", "clone-from: 902", "clone-from: 903", "ostemplate: /root/a.tar", "scsi0: own:0,import-from=/etc/shadow"} {

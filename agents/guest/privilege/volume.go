@@ -13,7 +13,6 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
-	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
 
@@ -166,7 +165,7 @@ func (j Authorizer) volume(key, value, working string) error {
 	if unfit := j.Storages.CheckDrive(w.Volume); err == nil && unfit != nil {
 		err = method.BadParameter(map[string]string{key: unfit.Error()})
 	}
-	if err != nil || w.From == "" || schema.IsImageName(w.From) { // root has chosen where a name leads
+	if err != nil || w.From == "" {
 		return err
 	}
 	if guest.IsURL(w.From) {

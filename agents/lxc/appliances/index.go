@@ -1,8 +1,8 @@
 // Package appliances lists and downloads container templates.
 //
 // aplinfo.cfg names the sources: local directories or HTTP servers with an index. A server's index
-// must be signed by a key of the source's keyring, and a template must match the checksum in an
-// index. No server is contacted until somebody asks for an update or a template.
+// must be signed by a key that the administrator has configured, and a template must match the
+// checksum in an index.
 package appliances
 
 import (
@@ -103,21 +103,18 @@ type Store struct {
 // File is the list of sources, relative to the tree.
 const File = "aplinfo.cfg"
 
-// defaultSources apply while that file does not exist.
-const defaultSources = "http://download.proxmox.com/images https://enterprise.proxmox.com/debian/proxmox-archive-keyring-trixie.gpg"
-
 // A Source has an index.
 type Source struct {
 	At      string // a directory, or a URL
 	Index   string // the name of its index, if the source states it
-	Keyring string // path or https URL of the keys that may sign its index
+	Keyring string // of the keys that may sign its index
 }
 
 // Sources reads the list: a line each, with the file of the keys behind the place.
 func (s Store) Sources() (all []Source, err error) {
 	text, err := treefile.ReadFile(filepath.Join(s.Tree, File))
 	if errors.Is(err, os.ErrNotExist) {
-		text, err = []byte(defaultSources), nil
+		return nil, nil
 	}
 	n := 0
 	for line := range strings.Lines(string(text)) {
@@ -140,8 +137,8 @@ func (s Store) Sources() (all []Source, err error) {
 		case filepath.IsAbs(one.At):
 		case !strings.HasPrefix(one.At, "http://") && !strings.HasPrefix(one.At, "https://"):
 			err = fmt.Errorf("%s:%d: %s is neither a directory nor a URL", File, n, one.At)
-		case !filepath.IsAbs(one.Keyring) && !strings.HasPrefix(one.Keyring, "https://"):
-			err = fmt.Errorf("%s:%d: a URL must be followed by the keyring file that verifies its index, as a path or an https URL", File, n)
+		case !filepath.IsAbs(one.Keyring):
+			err = fmt.Errorf("%s:%d: a URL must be followed by the keyring file that verifies its index", File, n)
 		}
 		if err != nil {
 			return nil, err
@@ -156,8 +153,8 @@ func (s Store) Advice() string {
 	if sources, _ := s.Sources(); len(sources) > 0 {
 		return "the list of templates is empty: run 'pveam update'"
 	}
-	return fmt.Sprintf("there is no source of templates: add a directory, or a URL and its signing key, to %s, or remove that file to use Proxmox's templates; then run 'pveam update'",
-		filepath.Join(s.Tree, File))
+	return fmt.Sprintf("there is no source of templates: add a directory, or a URL and its signing key, to %s and run 'pveam update'. "+
+		"For Proxmox's templates the line is 'http://download.proxmox.com/images /etc/pve/proxmox.gpg'; 'man pveam' shows how to get the key", filepath.Join(s.Tree, File))
 }
 
 // kept is where the index of a source is once it was read.

@@ -18,11 +18,6 @@ const Fetch = "aplinfo"
 func (s Store) Methods(c storage.Catalog, logs string) []method.Method {
 	return method.Table(schema.Keys{"storage": schema.Named("pve-storage-id").Must().Help("The storage to download the template to.")}, append(s.images(c, logs),
 		method.Method{At: "GET /nodes/{node}/aplinfo", Text: "List the container templates that are available for download.", OnNode: true, Do: s.show},
-		method.Method{At: "POST /etcpve/nodes/{node}/aplinfo-update", Text: "Update the node's index of container templates from their sources.", OnNode: true,
-			Needs: method.On("/nodes/{node}", "Sys.Modify"),
-			Do: func(ctx context.Context, _ *method.Call) (any, error) {
-				return nil, s.Update(ctx, func(string, ...any) {})
-			}},
 		method.Method{At: "POST /nodes/{node}/aplinfo", Tool: "pveam download <storage> <template>", Text: "Download a container template to a storage.", OnNode: true,
 			Needs: method.On("/storage/{storage}", "Datastore.AllocateTemplate"),
 			Keys:  tasks.Parameters(Fetch).With(schema.Keys{"storage": schema.Named("pve-storage-id").Must().Help("The storage to download the template to.")}),
@@ -46,7 +41,7 @@ func (s Store) show(context.Context, *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	list, newest := []method.Record{}, byShortName(all)
+	list := []method.Record{}
 	for _, a := range all {
 		r := method.Record{"template": a.Name(), "package": a.Package, "version": a.Version, "type": a.Type, "os": a.OS, "section": a.Section, "architecture": a.Architecture, "source": a.Source}
 		for key, text := range map[string]string{
@@ -54,9 +49,6 @@ func (s Store) show(context.Context, *method.Call) (any, error) {
 			"headline": a.Headline, "description": a.Description,
 		} {
 			r.Put(key, text)
-		}
-		if newest[a.shortName()] == a {
-			r["name"] = a.shortName()
 		}
 		list = append(list, r)
 	}

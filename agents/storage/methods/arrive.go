@@ -51,10 +51,11 @@ func (d domain) arrivals() []method.Method {
 // strange are signs that names should not have.
 var strange = regexp.MustCompile(`[^-a-zA-Z0-9_.]`)
 
-// targetVolume returns the volume for a file that arrives under a name, and where it is to be stored.
-func (d domain) targetVolume(ctx context.Context, storageID, content, name string) (id string, to destination, err error) {
+// targetVolume returns the volume that a call names, and where its file is to be stored.
+func (d domain) targetVolume(ctx context.Context, c *method.Call) (id string, to destination, err error) {
+	content, name := c.Values["content"], c.Values["filename"]
 	name = strange.ReplaceAllString(name[strings.LastIndexAny(name, `/\`)+1:], "_")
-	s, _, err := d.Activate(ctx, storageID)
+	s, _, err := d.Activate(ctx, c.Values["storage"])
 	if err == nil {
 		err = s.Keeps(content)
 	}
@@ -125,7 +126,7 @@ const (
 
 // upload keeps a file as it comes. The task gives it its name, if it is what it should be.
 func (d domain) upload(ctx context.Context, c *method.Call, file io.Reader) (any, error) {
-	id, to, err := d.targetVolume(ctx, c.Values["storage"], c.Values["content"], c.Values["filename"])
+	id, to, err := d.targetVolume(ctx, c)
 	if err != nil {
 		return nil, err
 	}
