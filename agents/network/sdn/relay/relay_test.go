@@ -25,7 +25,7 @@ import (
 )
 
 // machines makes this namespace a node whose address is on vmbr0. The other node and a client are behind its uplink.
-const machines = `mount -t tmpfs tmpfs /run; ip link set lo up
+const machines = `mkdir -p /run/netns; mount -t tmpfs tmpfs /run/netns; ip link set lo up
 [ -d /proc/sys/net/bridge ] || modprobe br_netfilter
 for name in switch n2 client; do ip netns add $name; done
 ip -n switch link add br0 up type bridge mcast_snooping 0
@@ -141,7 +141,7 @@ func loadForwards(t *testing.T, h generate.Host, subnet string) (forwards []nat.
 	})
 	for _, table := range tables {
 		if len(table.Forwards) > 0 {
-			if err := (nat.Driver{Dir: "/run/nat"}).Load(t.Context(), table); err != nil {
+			if err := (nat.Driver{Dir: t.TempDir()}).Load(t.Context(), table); err != nil {
 				t.Fatal(err)
 			}
 			forwards = table.Forwards
