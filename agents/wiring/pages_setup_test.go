@@ -78,9 +78,9 @@ func (v *visitor) recoversGuests() {
 	v.does("#/guest/200", "Recover", "From shared storage", "target=n1", "Recover", "?Confirm that the node is switched off")
 	v.does("fenced=1", "Recover", ".")
 	v.saved("nodes/n1/qemu-server/200.conf", "nas:200/")
-	v.onNode(1, "pveagent qm start 200 && pveagent qm stop 200")
-	v.does("More", "Change the VMID", "newid=300", "Change the VMID", ".")
+	v.does("?Migrate", "More", "Change the VMID", "newid=300", "Change the VMID", ".")
 	v.saved("nodes/n1/qemu-server/300.conf", "nas:300/")
+	v.onNode(1, "pveagent qm start 300 && pveagent qm stop 300")
 
 	v.does("#/guest/201", "Recover", "From shared storage", "fenced=1", "Recover", "?volumes that only node 'n3' can read")
 	v.does("Cancel", "Recover", "?The copy is")
