@@ -44,6 +44,7 @@ const shapes: Record<string, string> = {
 	settings: sliders,
 	backups: archive,
 	backupJobs: archive,
+	otherJobs: archive,
 	acme: seal,
 	certificates: seal,
 	subscription: seal,
