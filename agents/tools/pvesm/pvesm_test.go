@@ -312,6 +312,10 @@ func (b backups) List(_ context.Context, _ *storage.Config, _ storage.Query) (al
 	return all, err
 }
 
+func (b backups) Path(_ *storage.Config, v storage.Volume, _ string) (string, error) {
+	return filepath.Join(b.dir, v.File), nil
+}
+
 func (b backups) Free(_ context.Context, _ *storage.Config, v storage.Volume) error {
 	return os.Remove(filepath.Join(b.dir, v.File))
 }
