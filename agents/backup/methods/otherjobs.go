@@ -94,7 +94,7 @@ func (t jobType) methods(tree string) []method.Method {
 	}, changes...)
 }
 
-// mayChange requires the rights for what the job does now, and for what it will do.
+// mayChange checks the caller's rights on the storages or guests of the saved job, and on those in the request.
 func (t jobType) mayChange(c *method.Call, k collection.Collection) error {
 	saved, _, err := k.Read()
 	if err != nil {

@@ -74,7 +74,7 @@ func (p *progress) watch(ended <-chan struct{}) {
 	}
 }
 
-// cause returns the faults of what the run depends on, or else what it has said that it waits for.
+// cause says why a run is overdue: the errors of its dependencies, such as a hung storage, or else the reason that the run has reported.
 func (p *progress) cause() string {
 	p.mu.Lock()
 	blocker, checks := p.blocker, slices.Collect(maps.Values(p.dependencies))
