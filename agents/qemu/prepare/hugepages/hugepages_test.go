@@ -166,3 +166,26 @@ func TestOnlyAddedPagesAreTakenOut(t *testing.T) {
 	}
 	k.expect([2]int{6, 6})
 }
+
+// When QEMU frees pages during a resize, Linux marks them as surplus and keeps them.
+func TestPagesThatAreFreedDuringAResizeAreTakenOut(t *testing.T) {
+	k := newKernel(t, [2]int{32, 0}, [2]int{})
+	c, total, surplus, isExiting := k.counters(2048, anyNode), 32, 0, true
+	k.write = func(_ string, pages int) (err error) {
+		switch persistent := total - surplus; {
+		case isExiting:
+			total, surplus, isExiting = 7, 7, false
+		case pages > persistent:
+			total, surplus = max(total, pages), max(0, total-pages)
+		default:
+			total -= persistent - pages
+		}
+		for name, value := range map[string]int{"nr": total, "free": total, "surplus": surplus} {
+			err = errors.Join(err, os.WriteFile(filepath.Join(string(c), name+"_hugepages"), fmt.Appendln(nil, value), 0o644))
+		}
+		return err
+	}
+	if err := k.shrink(c, 32); err != nil || total != 0 {
+		t.Errorf("got %v and a pool of %d pages, want none", err, total)
+	}
+}

@@ -89,8 +89,28 @@ func (p Pool) shrink(c counters, pages int) error {
 	if err != nil {
 		return err
 	}
-	return p.resize(c, max(0, now-pages))
+	size := max(0, now-pages)
+	for range shrinkAttempts {
+		if err := p.resize(c, size); err != nil {
+			return err
+		}
+		// Pages that an exiting QEMU frees during the resize are marked as surplus, yet stay in the
+		// pool for good. They have to become persistent again before they can be taken out.
+		surplus, err1 := c.read("surplus")
+		available, err2 := c.available()
+		stranded := min(surplus, available)
+		if err := errors.Join(err1, err2); err != nil || stranded <= 0 {
+			return err
+		}
+		if err := p.resize(c, size+stranded); err != nil {
+			return err
+		}
+	}
+	return p.resize(c, size)
 }
+
+// shrinkAttempts limits the repeats of a resize: others may keep free pages on one NUMA node and surplus ones on another.
+const shrinkAttempts = 5
 
 // mount mounts the file system through which QEMU gets pages of a size, unless it is mounted.
 func (p Pool) mount(ctx context.Context, kib int) error {
