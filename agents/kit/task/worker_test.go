@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -78,6 +79,12 @@ func newWorkerNode(t *testing.T) Options {
 	if err := os.MkdirAll(filepath.Join(o.Tree, Dir("n1")), 0o755); err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() { // a worker outlives its agent, and still writes after it has recorded its result
+		await.True(t, "all workers have ended", func() bool {
+			entries, _ := os.ReadDir(o.Workers.Dir)
+			return !slices.ContainsFunc(entries, func(e os.DirEntry) bool { _, isAlive := o.Workers.find(e.Name()); return isAlive })
+		})
+	})
 	return o
 }
 
