@@ -9,15 +9,20 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"etcpve/agents/backup"
 	"etcpve/agents/kit/task"
 )
 
+// bootPatience is how long a trial may take to boot. The emulated guest needs 10 s of CPU time, and
+// may get a twentieth of a core beside other tests.
+const bootPatience = 8 * time.Minute
+
 // do has a task done and returns its log.
 func (n *node) do(kind string, params map[string]string) (log string, err error) {
 	n.Helper()
-	ctx, cancel := context.WithTimeout(n.Context(), patience)
+	ctx, cancel := context.WithTimeout(n.Context(), bootPatience+patience)
 	defer cancel()
 	var lines strings.Builder
 	err = task.Asking{Tree: n.tree, Node: "n1", LogDir: n.env().taskLogs(), Line: func(line string) { fmt.Fprintln(&lines, line) }}.
@@ -42,7 +47,8 @@ func TestABackupIsTried(t *testing.T) {
 	n.write(example, conf)
 	n.begin()
 
-	asked := map[string]string{"vmid": "100", "storage": "local", "tmpdir": scratch, "prune-backups": "keep-last=1", "verify": "boot,memory=256,timeout=120"}
+	asked := map[string]string{"vmid": "100", "storage": "local", "tmpdir": scratch, "prune-backups": "keep-last=1",
+		"verify": fmt.Sprint("boot,memory=256,timeout=", bootPatience.Seconds())}
 	log, err := n.do(backup.Task, asked)
 	if err != nil || !strings.Contains(log, "tried without hostpci0: 0000:99:00.0\n") || !strings.Contains(log, "the backup has booted: serial0 shows a login prompt") {
 		t.Fatalf("%v\n%s", err, log)
