@@ -48,6 +48,7 @@ func (s *session) olderStates(ctx context.Context, keep int) ([]replica.OlderSta
 	for _, at := range s.slots {
 		damaged = damaged || at.modified
 		for key, d := range last.Disks {
+			damaged = damaged || d.SourceFault == replica.Differs
 			if d.Volume != at.Placement.Volume {
 				continue
 			}

@@ -190,7 +190,7 @@ func (s *source) readAndVerify(ctx context.Context, v *volume, base, state strin
 	if err := s.read(ctx, v, base, state, changed); err != nil {
 		return err
 	}
-	return s.read(ctx, v, "", state, changed.CountOthers(to, &s.repaired))
+	return s.read(ctx, v, "", state, changed.CountOthers(to, &v.unexplainedBytes))
 }
 
 // readSavedChanges passes on what the guest had written when it was stopped.
@@ -211,6 +211,9 @@ func (s *source) readSavedChanges(ctx context.Context, v *volume, base string, t
 // Commit lets go of the guest, and has the target record and apply the new state.
 func (s *source) Commit(ctx context.Context, state string) error {
 	s.release(ctx)
+	if err := s.setAsideDifferingCopies(ctx); err != nil {
+		return err
+	}
 	c := &replica.Copy{Job: s.job.ID, Time: s.moment.Unix(), State: state, Disks: map[string]replica.Disk{}, Omitted: s.omitted}
 	for name, v := range s.volumes {
 		c.Disks[v.drive.Key] = replica.Disk{Volume: v.placement.Volume, Source: name, Line: drives.LineOf(v.drive, v.placement.Volume),
@@ -222,17 +225,39 @@ func (s *source) Commit(ctx context.Context, state string) error {
 	if s.synchronizer != nil && s.synchronizer.mirror != nil {
 		return s.synchronizer.commit(ctx, s, c)
 	}
-	q := protocol.Request{Ask: protocol.AskCommit, Copy: c, Repaired: s.repaired > 0}
+	q := protocol.Request{Ask: protocol.AskCommit, Copy: c}
 	if !s.job.Sync { // a mirror writes no undo logs
 		q.Keep = s.job.Keep
 	}
 	_, err := s.link.Ask(q)
-	if err == nil && q.Repaired {
-		text := fmt.Sprintf("the copy on node '%s' differed in %s that the guest had not written, and has been repaired", s.job.Target, render.Bytes(float64(s.repaired), 1))
-		s.say("%s", text)
-		s.node.NotifyAboutJob(ctx, "warning", s.job.ID, fmt.Sprintf("Replication Job: '%s' has repaired its copy", s.job.ID), s.guest.Name()+": "+text+".\n\nCheck the storages of both nodes.\n")
-	}
 	return err
+}
+
+// errCopyDiffers ends a run whose comparison has found damage.
+var errCopyDiffers = errors.New("the copy differs where the guest has written nothing")
+
+// setAsideDifferingCopies has the target keep the volumes that differ where the guest has written nothing.
+// Either side may be the damaged one, so such a volume is never overwritten.
+func (s *source) setAsideDifferingCopies(ctx context.Context) error {
+	q, size := protocol.Request{Ask: protocol.AskSetAside}, int64(0)
+	for _, v := range s.volumes {
+		if v.unexplainedBytes > 0 {
+			q.SetAside, size = append(q.SetAside, v.placement.Volume), size+v.unexplainedBytes
+		}
+	}
+	if size == 0 {
+		return nil
+	}
+	if _, err := s.link.Ask(q); err != nil {
+		return err
+	}
+	slices.Sort(q.SetAside)
+	text := fmt.Sprintf("the copy on node '%s' differed in %s that the guest had not written; that node keeps '%s', and gets a new copy",
+		s.job.Target, render.Bytes(float64(size), 1), strings.Join(q.SetAside, "', '"))
+	s.say("%s", text)
+	s.node.NotifyAboutJob(ctx, "warning", s.job.ID, fmt.Sprintf("Replication Job: '%s' has found damaged data", s.job.ID), s.guest.Name()+": "+text+
+		".\n\nEither the guest's disk or the kept copy is damaged. Check the guest's data and the storages of both nodes before you delete the kept copy.\n")
+	return errCopyDiffers
 }
 
 // Purge has the target delete its copy, if this job has made one.

@@ -53,6 +53,8 @@ type volume struct {
 	hashes    *os.File // of the copy's blocks, if the volume is compared
 	received  *os.File // the hashes of what an interrupted run has sent
 	spool     *os.File
+
+	unexplainedBytes int64 // that differ from the copy although the guest has not written them
 }
 
 // A source is this node's part of a run. It is the run's Source, and its way to the Target.
@@ -77,7 +79,6 @@ type source struct {
 	record   replica.Record
 	copied   replica.Copy // on the target, before the run
 	verified bool         // the run compares all volumes that come in blocks
-	repaired int64        // bytes that differed although the guest had not written them
 }
 
 // sync is the Sync of the node's scheduler.
@@ -109,8 +110,16 @@ type purpose struct {
 	remote *RemoteTarget // nil within the cluster
 }
 
-// replicate runs a job while nobody else works on its guest.
-func (n Node) replicate(ctx context.Context, j Job, now int64, say Say, p purpose) (done schedule.Outcome, err error) {
+// replicate runs a job while nobody else works on its guest. If that sets a volume of the copy aside, a second run replaces it.
+func (n Node) replicate(ctx context.Context, j Job, now int64, say Say, p purpose) (schedule.Outcome, error) {
+	done, err := n.replicateOnce(ctx, j, now, say, p)
+	if errors.Is(err, errCopyDiffers) {
+		return n.replicateOnce(ctx, j, max(now+1, time.Now().Unix()), say, p)
+	}
+	return done, err
+}
+
+func (n Node) replicateOnce(ctx context.Context, j Job, now int64, say Say, p purpose) (done schedule.Outcome, err error) {
 	s := &source{purpose: p, node: n, job: j, guest: n.guest(j.Kind, j.VMID), kind: n.Kinds[j.Kind], store: n.store(j.VMID), say: say, volumes: map[string]*volume{}}
 	if err := n.endOrphanedMirror(ctx, j.VMID); err != nil {
 		return done, err

@@ -90,7 +90,7 @@ func (n Node) receiveRun(ctx context.Context, c *tunnel.Conn, next func(*protoco
 	defer context.AfterFunc(turn, func() { _ = c.SetReadDeadline(time.Now()) })()
 	for {
 		a, err := s.answer(turn, q)
-		last := err != nil || q.Ask == protocol.AskCommit || q.Ask == protocol.AskPurge
+		last := err != nil || q.Ask == protocol.AskCommit || q.Ask == protocol.AskSetAside || q.Ask == protocol.AskPurge
 		if a.Notes, s.notes = s.notes, nil; err != nil {
 			a.Error = err.Error()
 		}
@@ -207,10 +207,10 @@ func (s *session) answer(ctx context.Context, q protocol.Request) (a protocol.An
 		case q.Ask == protocol.AskStream && at != nil:
 			err = s.receiveStream(ctx, at, q.Base, q.Snapshot)
 		case q.Ask == protocol.AskCommit && q.Copy != nil && !slices.ContainsFunc(q.Mirror, func(key string) bool { return s.slots[key] == nil }):
-			for _, at := range s.slots {
-				at.modified = at.modified || q.Repaired
-			}
 			err = s.commit(ctx, *q.Copy, q.Keep)
+		case q.Ask == protocol.AskSetAside:
+			s.resumes = false
+			_, err = s.update(ctx, func(_ *replica.Record, c *replica.Copy) { c.MarkDiffering(q.SetAside) })
 		case q.Ask == protocol.AskPurge:
 			err = s.purge(ctx)
 		default:

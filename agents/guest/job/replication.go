@@ -70,7 +70,7 @@ func (j Job) FindVolumeFaults(ctx context.Context) map[string]replica.SourceFaul
 	faults := map[string]replica.SourceFault{}
 	for _, copied := range r.Copies {
 		for key, d := range copied.Disks {
-			if fault := j.findVolumeFault(ctx, c, key, d); fault != "" && fault != d.SourceFault && d.SourceFault != replica.Truncated {
+			if fault := j.findVolumeFault(ctx, c, key, d); fault != "" && fault != d.SourceFault && !d.SourceFault.IsFinal() {
 				faults[d.Source] = fault
 			}
 		}

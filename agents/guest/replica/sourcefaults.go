@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"slices"
 
 	"etcpve/cfs/format/view"
 )
@@ -13,7 +14,21 @@ type SourceFault string
 const (
 	Lost      SourceFault = "lost"
 	Truncated SourceFault = "truncated"
+	Differs   SourceFault = "differs" // from the copy, where the guest has written nothing
 )
+
+// IsFinal reports whether a fault stays until the copy is replaced. Only a lost volume can come back.
+func (f SourceFault) IsFinal() bool { return f != "" && f != Lost }
+
+// MarkDiffering notes that a comparison has found damage in some volumes of the copy, or in their sources.
+func (c Copy) MarkDiffering(volumes []string) {
+	for key, d := range c.Disks {
+		if slices.Contains(volumes, d.Volume) {
+			d.SourceFault = Differs
+			c.Disks[key] = d
+		}
+	}
+}
 
 // RecordSourceFaults notes faults of a guest's volumes on a node with each of their copies. The fault ""
 // says that a lost volume is back.
@@ -22,7 +37,7 @@ func RecordSourceFaults(ctx context.Context, tree string, vmid uint32, node stri
 		result := ErrUnchanged
 		for _, c := range r.Copies {
 			for key, d := range c.Disks {
-				if fault, isKnown := faults[d.Source]; isKnown && r.Node == node && d.SourceFault != fault && d.SourceFault != Truncated {
+				if fault, isKnown := faults[d.Source]; isKnown && r.Node == node && d.SourceFault != fault && !d.SourceFault.IsFinal() {
 					d.SourceFault, result = fault, nil
 					c.Disks[key] = d
 				}

@@ -19,14 +19,15 @@ import (
 
 // A run is one connection. The source sends requests, and the target answers each.
 const (
-	AskPrepare  = "prepare"  // first: which volumes the guest has
-	AskHashes   = "hashes"   // the answer is followed by the hashes of a volume's blocks
-	AskReceipts = "receipts" // the answer is followed by a list of what a resumed journal has
-	AskBlocks   = "blocks"   // a stream of changed blocks follows
-	AskStream   = "stream"   // a storage's own stream of a snapshot follows
-	AskSnapshot = "snapshot" // the changes so far lead to a snapshot of the guest
-	AskCommit   = "commit"   // last: all that was sent is the new copy
-	AskPurge    = "purge"    // alone: delete the copy
+	AskPrepare  = "prepare"   // first: which volumes the guest has
+	AskHashes   = "hashes"    // the answer is followed by the hashes of a volume's blocks
+	AskReceipts = "receipts"  // the answer is followed by a list of what a resumed journal has
+	AskBlocks   = "blocks"    // a stream of changed blocks follows
+	AskStream   = "stream"    // a storage's own stream of a snapshot follows
+	AskSnapshot = "snapshot"  // the changes so far lead to a snapshot of the guest
+	AskCommit   = "commit"    // last: all that was sent is the new copy
+	AskSetAside = "set-aside" // last, instead of a commit: the next run has to keep these volumes, and fill new ones
+	AskPurge    = "purge"     // alone: delete the copy
 )
 
 // Version is that of these messages.
@@ -50,7 +51,7 @@ type Request struct {
 	Copy *replica.Copy `json:",omitempty"` // to commit
 	Keep int           `json:",omitempty"` // how many older states stay
 
-	Repaired bool `json:",omitempty"` // the previous copy differed where the guest had written nothing
+	SetAside []string `json:",omitempty"` // the copy's volumes that differ where the guest has written nothing
 
 	// Mirror has the keys of the volumes whose writes follow the commit, as package mirror sends them.
 	Mirror []string `json:",omitempty"`
