@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"etcpve/agents/guest/guestkit"
+	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
@@ -48,14 +49,15 @@ type action struct {
 	backwards bool // those that start first come last
 	workers   int  // at the same time, unless said
 	says      string
+	repeats   int // of a guest's task that a restart of the agent has interrupted
 }
 
 func actions() map[string]action {
 	return map[string]action{
-		"startall":   {"startall", "status/start", "VM.PowerMgmt", false, 1, "Starting"},
-		"stopall":    {"stopall", "status/shutdown", "VM.PowerMgmt", true, 4, "Stopping"},
-		"suspendall": {"suspendall", "status/suspend", "VM.PowerMgmt", true, 4, "Suspending"},
-		"migrateall": {"migrateall", "migrate", "VM.Migrate", false, 1, "Migrating"},
+		"startall":   {"startall", "status/start", "VM.PowerMgmt", false, 1, "Starting", 3},
+		"stopall":    {"stopall", "status/shutdown", "VM.PowerMgmt", true, 4, "Stopping", 3},
+		"suspendall": {"suspendall", "status/suspend", "VM.PowerMgmt", true, 4, "Suspending", 0},
+		"migrateall": {"migrateall", "migrate", "VM.Migrate", false, 1, "Migrating", 0},
 	}
 }
 
@@ -195,7 +197,18 @@ func (o Options) one(ctx context.Context, a action, r task.Request, g *guest.Con
 			c.Values["with-local-disks"] = "1"
 		}
 	}
-	return o.Use(ctx, "POST", fmt.Sprintf("/nodes/%s/%s/%d/%s", o.Node, g.Kind, g.VMID, a.verb), c)
+	path := fmt.Sprintf("/nodes/%s/%s/%d/%s", o.Node, g.Kind, g.VMID, a.verb)
+	err = o.Use(ctx, "POST", path, c)
+	for range a.repeats {
+		if !task.WasInterrupted(err) {
+			break
+		}
+		say("%s %d: %s; trying again", noun(g.Kind), g.VMID, err)
+		if err = o.Use(ctx, "POST", path, c); err != nil && strings.HasSuffix(err.Error(), job.AlreadyRunning) {
+			return nil // the interrupted task had started it
+		}
+	}
+	return err
 }
 
 // chosen are the guests of this node that a task is for, in their order: those that are

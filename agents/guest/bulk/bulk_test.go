@@ -25,6 +25,7 @@ func TestManyGuestsInTheirOrder(t *testing.T) {
 	tree.Put("nodes/n1/qemu-server/100.conf", "onboot: 1\nstartup: order=2\n")
 	tree.Put("nodes/n1/qemu-server/101.conf", "onboot: 1\nstartup: order=1,down=9\n")
 	tree.Put("nodes/n1/qemu-server/102.conf", "\n")
+	tree.Put("nodes/n1/qemu-server/105.conf", "\n")
 	tree.Put("nodes/n1/lxc/103.conf", "onboot: 1\n")
 	tree.Put("nodes/n2/qemu-server/104.conf", "onboot: 1\n")
 	for _, vmid := range []string{"100", "101", "103"} {
@@ -38,6 +39,9 @@ func TestManyGuestsInTheirOrder(t *testing.T) {
 		used = append(used, strings.TrimPrefix(path, "/nodes/n1/")+" "+strings.Trim(fmt.Sprint(c.Values), "map[]"))
 		if strings.Contains(path, "/100/") {
 			return errors.New("it is stuck")
+		}
+		if strings.Contains(path, "/105/") {
+			return errors.New([]string{"interrupted: its agent ended", "VM 105 already running"}[len(used)-1])
 		}
 		return nil
 	}}
@@ -57,6 +61,7 @@ func TestManyGuestsInTheirOrder(t *testing.T) {
 	}{
 		{task.Request{Type: "startall"}, []string{"qemu/101/status/start ", "qemu/100/status/start ", "lxc/103/status/start "}, "1 of 3 guests"},
 		{task.Request{Type: "startall", Params: map[string]string{"vms": "102"}}, []string{"qemu/102/status/start "}, ""},
+		{task.Request{Type: "startall", Params: map[string]string{"vms": "105"}}, []string{"qemu/105/status/start ", "qemu/105/status/start "}, ""},
 		{task.Request{Type: "stopall", Params: map[string]string{"vms": "101,103", "max-workers": "1"}},
 			[]string{"lxc/103/status/shutdown forceStop:1 timeout:180", "qemu/101/status/shutdown forceStop:1 timeout:9"}, ""},
 		{task.Request{Type: Spread + "migrateall", Params: map[string]string{"vms": "101", "target": "n2"}}, []string{"qemu/101/migrate online:1 target:n2"}, ""},

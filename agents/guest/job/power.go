@@ -11,6 +11,9 @@ import (
 	"etcpve/cfs/format/holding"
 )
 
+// AlreadyRunning ends the status of a task that was to start a running guest.
+const AlreadyRunning = "already running"
+
 // RefuseRunning fails for a guest that runs already, here or elsewhere, or whose volumes cannot follow its file.
 func (j Job) RefuseRunning(ctx context.Context) error {
 	running, err := j.Guest.Running(ctx, j.VMID)
@@ -18,7 +21,7 @@ func (j Job) RefuseRunning(ctx context.Context) error {
 	case err != nil:
 		return err
 	case running:
-		return fmt.Errorf("%s already running", j.Name())
+		return fmt.Errorf("%s %s", j.Name(), AlreadyRunning)
 	}
 	return j.AwaitRelease(ctx, j.VMID, func(r holding.Record) bool { return r.IsElsewhere(j.Node) && (r.Runs() || r.Problem != "") })
 }

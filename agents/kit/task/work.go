@@ -29,8 +29,14 @@ var (
 	errRemoved = errors.New("stopped: its file was removed")
 	errLimit   = errors.New("got timeout")
 	errPanic   = errors.New("internal error")
-	errAgent   = errors.New("interrupted: its agent was stopped")
+	errAgent   = errors.New(interrupted + "its agent was stopped")
 )
+
+// interrupted begins the status of a task whose process has ended before it.
+const interrupted = "interrupted: "
+
+// WasInterrupted reports whether an error is the status of a task whose process has ended before it.
+func WasInterrupted(err error) bool { return err != nil && strings.HasPrefix(err.Error(), interrupted) }
 
 // ErrUnfinished is in the error of a task that has done what cannot be taken back, and
 // could not do the rest: its repair does, before the task ends.
@@ -215,9 +221,9 @@ func (a *Agent) repair(ctx context.Context, f File) error {
 	if a.isFinished(f.Name) { // its worker has ended since the file was read
 		return nil
 	}
-	status := "interrupted: its agent ended"
+	status := interrupted + "its agent ended"
 	if a.Workers.IsLong != nil && a.Workers.IsLong(f.Request) {
-		status = "interrupted: its process ended"
+		status = interrupted + "its process ended"
 		if f.Stop {
 			status = errStopped.Error()
 		}
