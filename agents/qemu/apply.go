@@ -230,7 +230,7 @@ func (a *Agent) reap(ctx context.Context, vmid uint32, action Action) error {
 // blame records that QEMU is gone though nobody asked it to go.
 func (a *Agent) blame(ctx context.Context, vmid uint32, action Action) error {
 	reason := fmt.Sprintf("QEMU (process %d) has exited", mustPID(a, vmid))
-	if said := a.lastLog(vmid); said != "" {
+	if said := a.lastLog(vmid); said != "" && !endsWithWarning(said) {
 		reason += ": " + said
 	}
 	a.drop(vmid)
@@ -265,6 +265,11 @@ func mustPID(a *Agent, vmid uint32) int {
 
 // maxSaid is how much of QEMU's log goes into an error.
 const maxSaid = 500
+
+// endsWithWarning reports whether the last message in a result of lastLog is a warning, which does not explain a crash.
+func endsWithWarning(said string) bool {
+	return strings.Contains(said[strings.LastIndex(said, "; ")+1:], ": warning: ")
+}
 
 // lastLog returns the end of what QEMU wrote to its log since it was started.
 func (a *Agent) lastLog(vmid uint32) string {
