@@ -120,7 +120,7 @@ type Wanted struct {
 type Seen struct {
 	Now   time.Time
 	Notes map[string]Note
-	Ended map[string]Result // of the runs whose notes have none yet
+	Ended map[string]Note // the notes to which the results of runs have to be added, with those results
 }
 
 // A Step is one kind of action.
@@ -215,13 +215,10 @@ func readOther(v *view.View, kind Kind, w *Wanted) error {
 // Observe reads the notes, and how the runs have ended that they name.
 func (a *Agent) Observe(context.Context, string, Wanted) (Seen, error) {
 	notes, err := readNotes(a.Dir)
-	s := Seen{Now: a.now(), Notes: notes, Ended: map[string]Result{}}
+	s := Seen{Now: a.now(), Notes: notes, Ended: map[string]Note{}}
 	for name, n := range notes {
-		if n.UPID == "" || n.Result != nil {
-			continue
-		}
-		if result, ended := a.resultOf(n); ended {
-			s.Ended[name] = result
+		if n, hasEnded := a.withResults(n); hasEnded {
+			s.Ended[name] = n
 		}
 	}
 	return s, err
@@ -234,15 +231,14 @@ func (a *Agent) Plan(w Wanted, s Seen) (plan []Action) {
 		there[j.name()] = true
 		n, known := s.Notes[j.name()]
 		next, ok := a.next(j, n)
-		result, ended := s.Ended[j.name()]
+		withResults, ended := s.Ended[j.name()]
 		switch {
 		case !known || !n.of(j):
 			plan = append(plan, Action{Step: Follow, Job: j})
 		case ok && !next.After(s.Now):
 			plan = append(plan, Action{Step: Run, Job: j})
 		case ended:
-			n.Result = &result
-			plan = append(plan, Action{Step: Record, Job: j, note: n})
+			plan = append(plan, Action{Step: Record, Job: j, note: withResults})
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Notes)) {
@@ -294,9 +290,14 @@ func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {
 		return fmt.Errorf("job %s: %w", j.ID, err)
 	}
 	request, err := kind.Request(j)
-	if err == nil && request != nil {
+	if err != nil {
+		note.Result = &Result{Status: err.Error(), Failed: true}
+		err = errors.Join(err, note.save(a.Dir))
+	} else if request != nil {
 		note.UPID, err = task.Asking{Tree: a.Tree, Node: a.Node}.Hand(ctx, *request)
 		if err == nil {
+			previous, _ := a.withResults(before[j.name()])
+			note = note.after(previous)
 			if err = note.save(a.Dir); kind.Shared {
 				err = errors.Join(err, a.share(j, note.UPID))
 			}
@@ -316,13 +317,15 @@ func (a *Agent) Report(_ string, w Wanted, s Seen, failure error) reconcile.Repo
 	line := func(key, value string) { r.Lines = append(r.Lines, reconcile.Line{Key: key, Value: value}) }
 	nodeLines := a.localLines(w, s, failure)
 	blocked := a.blockedNodes(nodeLines)
-	r.Errors = failures(nodeLines)
+	for _, f := range Failures(nodeLines) {
+		r.Errors = append(r.Errors, f.Text)
+	}
 	byType := map[string][]Job{}
 	for _, j := range w.Jobs {
 		j.Blocked = blocked[j.ID]
 		byType[j.Type] = append(byType[j.Type], j)
 		n := s.Notes[j.name()]
-		if n.UPID != "" && n.Result == nil && (r.Again == 0 || resultPoll < r.Again) {
+		if n.isRunning() && (r.Again == 0 || resultPoll < r.Again) {
 			r.Again = resultPoll
 		}
 		next, ok := a.next(j, n)

@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/draft"
+	"etcpve/fixtures/await"
 )
 
 // scene is a node whose tasks are done by a real agent, and whose clock can be set.
@@ -22,13 +23,27 @@ type scene struct {
 	*Agent
 	done chan string // the jobs that were done
 	at   time.Time
+
+	results chan error // ends a task of slowGuest
 }
 
+const slowGuest = "200"
+
 func newScene(t *testing.T, file string) *scene {
-	s := &scene{T: t, done: make(chan string, 9), at: time.Date(2026, 3, 2, 12, 0, 30, 0, time.Local)}
+	s := &scene{T: t, done: make(chan string, 9), results: make(chan error), at: time.Date(2026, 3, 2, 12, 0, 30, 0, time.Local)}
 	tree, log := t.TempDir(), slog.New(slog.DiscardHandler)
 	tasks, err := task.New(task.Options{Tree: tree, Node: "n1", LogDir: t.TempDir(), Log: log, Handlers: map[string]task.Handler{
-		"vzdump": func(_ context.Context, r task.Request, _ *task.Log) error { s.done <- r.ID; return nil },
+		"vzdump": func(ctx context.Context, r task.Request, _ *task.Log) error {
+			if s.done <- r.ID; r.ID != slowGuest {
+				return nil
+			}
+			select {
+			case err := <-s.results:
+				return err
+			case <-ctx.Done():
+				return nil
+			}
+		},
 	}})
 	if err != nil {
 		t.Fatal(err)
@@ -151,7 +166,7 @@ func TestWhatCannotBeDoneIsSaidOnce(t *testing.T) {
 	for _, l := range report.Lines {
 		text += l.Key + ": " + l.Value + "\n"
 	}
-	for _, line := range []string{"next gone: 2026-03-02T14:00:00", "warning: no guests can be read", "warning: job bad is not run: a required option"} {
+	for _, line := range []string{"next gone: 2026-03-02T14:00:00", "result gone on n1: failed: pool 'x' does not exist", "warning: no guests can be read", "warning: job bad is not run: a required option"} {
 		if !strings.Contains(text, line) {
 			t.Errorf("no %q in\n%s", line, text)
 		}
@@ -159,4 +174,31 @@ func TestWhatCannotBeDoneIsSaidOnce(t *testing.T) {
 	if report.Again != 59*time.Minute {
 		t.Errorf("again in %v", report.Again)
 	}
+}
+
+func TestAJobCountsAsFailedUntilARunSucceeds(t *testing.T) {
+	s := newScene(t, "vzdump: slow\n\tschedule *:00\n\tvmid "+slowGuest+"\n")
+	errorsAt := func(clock string) func() string {
+		return func() string {
+			s.pass(clock)
+			want, _ := s.Desired(view.Dir(s.Tree), File)
+			seen, _ := s.Observe(t.Context(), File, want)
+			return strings.Join(s.Report(File, want, seen, nil).Errors, "; ")
+		}
+	}
+	s.pass("12:01")
+	s.pass("13:00")
+	<-s.done
+	s.pass("14:00") // the first run still goes on
+	s.results <- errors.New("no space")
+	const failure = "the last run of job slow on n1 failed: no space"
+	await.Equal(t, "the errors", errorsAt("14:01"), failure)
+	<-s.done
+	s.results <- errors.New("no route")
+	await.Contains(t, "the errors", errorsAt("14:02"), "no route")
+	if got := errorsAt("15:00")(); !strings.HasSuffix(got, "no route") {
+		t.Errorf("got the errors %q during the next run, want the last failure", got)
+	}
+	s.results <- nil
+	await.Equal(t, "the errors", errorsAt("15:01"), "")
 }

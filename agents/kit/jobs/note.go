@@ -30,6 +30,48 @@ type Note struct {
 
 	Settings string  `json:"settings,omitempty"` // digest of the job as it ran last
 	Result   *Result `json:"result,omitempty"`   // of the last run, nil while that goes on
+
+	// While the last run goes on, these tell of the runs before it that had the same settings.
+	Overlapping    []string `json:"overlapping,omitempty"`     // the UPIDs of those that still go on, oldest first
+	EarlierFailure string   `json:"earlier-failure,omitempty"` // of the last one that has ended
+}
+
+// maxOverlapping is how many earlier runs of a job are followed at once.
+const maxOverlapping = 8
+
+// isRunning reports whether the last run goes on.
+func (n Note) isRunning() bool { return n.UPID != "" && n.Result == nil }
+
+// after returns the note of a new run, with what the note of the run before it says about the job's health.
+func (n Note) after(before Note) Note {
+	switch {
+	case before.Settings != n.Settings:
+	case before.isRunning():
+		all := append(slices.Clone(before.Overlapping), before.UPID)
+		n.Overlapping, n.EarlierFailure = all[:min(len(all), maxOverlapping)], before.EarlierFailure
+	case before.Result != nil:
+		n.EarlierFailure = before.Result.failure()
+	}
+	return n
+}
+
+// withResults returns a note with the results of its runs that have ended, and whether there are any.
+func (a *Agent) withResults(n Note) (_ Note, hasEnded bool) {
+	if !n.isRunning() {
+		return n, false
+	}
+	if result, ended := a.resultOf(n.Type, n.UPID); ended {
+		n.Result, n.Overlapping, n.EarlierFailure = &result, nil, ""
+		return n, true
+	}
+	n.Overlapping = slices.DeleteFunc(slices.Clone(n.Overlapping), func(name string) bool {
+		result, ended := a.resultOf(n.Type, name)
+		if ended {
+			n.EarlierFailure, hasEnded = result.failure(), true
+		}
+		return ended
+	})
+	return n, hasEnded
 }
 
 // A Result is how a run has ended.
@@ -38,16 +80,24 @@ type Result struct {
 	Failed bool   `json:"failed,omitempty"`
 }
 
+// failure returns the status of a run that has failed, and else "".
+func (r Result) failure() string {
+	if r.Failed {
+		return r.Status
+	}
+	return ""
+}
+
 // resultPoll is how often a run that goes on is looked at.
 const resultPoll = 3 * time.Second
 
-// resultOf returns how the run of a note has ended, if it has.
-func (a *Agent) resultOf(n Note) (result Result, ended bool) {
-	id, _ := upid.Parse(n.UPID) // what is none names no task
+// resultOf returns how the task of a run has ended, if it has.
+func (a *Agent) resultOf(jobType, name string) (result Result, ended bool) {
+	id, _ := upid.Parse(name) // what is none names no task
 	f, err := task.Load(a.Tree, id)
 	if err == nil && f.Name == "" { // it ended long ago, while this agent did not run
 		history, _ := task.History(a.Logs)
-		i := slices.IndexFunc(history, func(f task.File) bool { return f.Name == n.UPID })
+		i := slices.IndexFunc(history, func(f task.File) bool { return f.Name == name })
 		if i < 0 {
 			return Result{Status: "unknown"}, true
 		}
@@ -57,7 +107,7 @@ func (a *Agent) resultOf(n Note) (result Result, ended bool) {
 		return result, false
 	}
 	result = Result{Status: f.Status, Failed: !f.Fine()}
-	if details := a.Kinds[n.Type].Details; details != nil && result.Failed {
+	if details := a.Kinds[jobType].Details; details != nil && result.Failed {
 		result.Status += details(f)
 	}
 	return result, true

@@ -21,13 +21,15 @@ func (a *Agent) localLines(w Wanted, s Seen, failure error) (lines []reconcile.L
 	}
 	for _, j := range w.Jobs {
 		n := s.Notes[j.name()]
-		if n.UPID == "" {
-			continue
+		if n.UPID != "" {
+			line("last "+j.ID, n.UPID)
 		}
-		line("last "+j.ID, n.UPID)
 		switch {
+		case n.isRunning():
+			if line("result "+j.ID, "running"); n.EarlierFailure != "" && n.Settings == j.digest() {
+				line("earlier result "+j.ID, failed+n.EarlierFailure)
+			}
 		case n.Result == nil:
-			line("result "+j.ID, "running")
 		case !n.Result.Failed:
 			line("result "+j.ID, n.Result.Status)
 		case n.Settings == j.digest():
@@ -72,15 +74,22 @@ func (a *Agent) blockedNodes(local []reconcile.Line) map[string][]string {
 	return blocked
 }
 
-// failures returns the errors among a node's status lines.
-func failures(lines []reconcile.Line) (errs []string) {
+// A Failure says that a job cannot run on a node, or that its last run there has failed.
+type Failure struct{ JobID, Text string }
+
+// Failures returns the failures among a node's status lines.
+func Failures(lines []reconcile.Line) (all []Failure) {
+	add := func(jobOnNode, text string) {
+		id, _, _ := strings.Cut(jobOnNode, " on ")
+		all = append(all, Failure{id, text})
+	}
 	for _, l := range lines {
 		if jobOnNode, ok := strings.CutPrefix(l.Key, cannotRun); ok {
-			errs = append(errs, "job "+jobOnNode+" cannot run: "+l.Value)
+			add(jobOnNode, "job "+jobOnNode+" cannot run: "+l.Value)
 		}
-		if jobOnNode, ok := strings.CutPrefix(l.Key, "result "); ok && strings.HasPrefix(l.Value, failed) {
-			errs = append(errs, "the last run of job "+jobOnNode+" "+l.Value)
+		if jobOnNode, ok := strings.CutPrefix(strings.TrimPrefix(l.Key, "earlier "), "result "); ok && strings.HasPrefix(l.Value, failed) {
+			add(jobOnNode, "the last run of job "+jobOnNode+" "+l.Value)
 		}
 	}
-	return errs
+	return all
 }
