@@ -37,7 +37,7 @@ func (t *tracker) decide(others peers, hasLeft func(problem.Problem) bool, now t
 		}
 		isDue := e.Sender == "" && e.notifies && e.Silenced == "" && e.State != problem.Waiting
 		if isDue && now.Sub(e.listedAt).Abs() >= announceDelay && t.isFirst(id, others) {
-			e.Sender, changes = t.node, append(changes, change{Problem: e.Problem})
+			e.Sender, e.HasNotified, changes = t.node, true, append(changes, change{Problem: e.Problem})
 		}
 		delay := endDelay
 		if hasLeft(e.Problem) {
@@ -70,7 +70,8 @@ func (t *tracker) updateSender(id string, e *tracked, others peers) {
 	claimant := others.first(id, func(node string, e problem.Entry) bool { return e.Sender == node })
 	published, isRunning := others[e.Sender]
 	switch {
-	case claimant != "" && (e.Sender != t.node || claimant < t.node):
+	case e.HasNotified: // its own message may still be in its outbox, and must not be the last word
+	case claimant != "" && (e.Sender != t.node || claimant < t.node || others[claimant].Entries[id].HasNotified):
 		e.Sender = claimant
 	case e.Sender == "" || e.Sender == t.node:
 	case !isRunning:

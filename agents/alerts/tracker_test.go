@@ -144,6 +144,21 @@ func TestAnotherNodeTakesOverFromADeadSender(t *testing.T) {
 	s.expectNoEntries()
 }
 
+func TestEachSideOfAPartitionEndsWhatItHasNotified(t *testing.T) {
+	s := simulate(t, "n1", "n2")
+	s.see("n1 n2", usage(95))
+	delete(s.running, "n1")
+	s.expect(soon, "n2 error Problem: full")
+	delete(s.running, "n2")
+	s.start("n1")
+	s.expect(soon, "n1 error Problem: full")
+	s.start("n2")
+	s.expect(long)
+	s.see("n1 n2")
+	s.expect(long, "n1 error Resolved: full", "n2 error Resolved: full")
+	s.expectNoEntries()
+}
+
 func TestMissingDataAndRestartsAreNoRecovery(t *testing.T) {
 	s := simulate(t, "n1")
 	s.see("n1", usage(95))

@@ -64,6 +64,7 @@ func All(o Options) []Check {
 		{Name: "HA resources", Look: o.haResources},
 		{Name: "Ceph status", Look: o.ceph},
 		{Name: "replication jobs", Every: 30 * time.Second, Look: o.replication},
+		{Name: "scheduled jobs", Look: o.scheduledJobs},
 		{Name: "certificates", Every: time.Minute, Look: o.certificates},
 		{Name: "tasks", Every: time.Minute, IsSlow: true, Look: o.tasks},
 		{Name: "files", Every: 20 * time.Second, IsSlow: true, Look: (&fileCheck{Options: o}).look},

@@ -117,6 +117,8 @@ func TestChecks(t *testing.T) {
 			[]string{"file-failed/100/firewall/100.fw", "file-failed/jobs.cfg?", "file-pending/100", "file-warning/jobs.cfg", "git-drift/user.cfg", "guest-without-file/102"}},
 		{"replication jobs", files{".status/nodes/n1/replication.cfg": "state: failed\nerror: job 100-0: overdue\nerror: line 3: bad\n"},
 			[]string{"replication-failed/100/100-0", "replication-failed/n1/replication.cfg"}},
+		{"scheduled jobs", files{".status/nodes/n1/jobs.cfg": "state: failed\nresult a on n1: failed: x\nresult b on n1: running\nearlier result b on n1: failed: x\n" +
+			"cannot run c on n1: x\nresult d on n1: OK\nresult e on n1: running\n"}, []string{"job-failed/a", "job-failed/b", "job-failed/c"}},
 		{"Ceph status", files{".status/ceph/cluster.cfg": "health on n2: HEALTH_WARN\ncheck OSDMAP_FLAGS on n2: noout\n"}, []string{"ceph-health/OSDMAP_FLAGS"}},
 		{"cluster status", nil, []string{"clock-skew/n2", "cluster-fault/n1/disk", "node-offline/qdevice"}},
 		{"certificates", nil, []string{"certificate-expiring/n1/pve-ssl.pem -1", "certificate-expiring/pve-root-ca.pem 1"}},

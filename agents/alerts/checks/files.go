@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"etcpve/agents/alerts/problem"
+	"etcpve/agents/kit/jobs"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format"
@@ -62,7 +63,7 @@ func (c *fileCheck) fileFinding(s *Snapshot, kind, path, reason string) (f probl
 	if isPower || p.Node != "" && p.Node != c.Node {
 		return f, false
 	}
-	hasOwnCheck := path == storage.File || slices.Contains(replicationFiles, path)
+	hasOwnCheck := path == storage.File || path == jobs.File || slices.Contains(replicationFiles, path)
 	switch kind {
 	case string(reconcile.Failed):
 		p.Condition = problem.FileFailed

@@ -40,6 +40,7 @@ const (
 	GuestIOError        = "guest-io-error"
 	GuestWithoutFile    = "guest-without-file"
 	HAError             = "ha-error"
+	JobFailed           = "job-failed"
 	LinkDown            = "link-down"
 	NoBackupJob         = "no-backup-job"
 	NodeOffline         = "node-offline"
@@ -106,6 +107,9 @@ var Conditions = map[string]Condition{
 	HAError: {Severity: Error, Action: Notify,
 		Meaning: "High availability has given up on a guest.",
 		Advice:  "Remove the cause, run 'ha-manager set {object} --state disabled', and then set the state to started."},
+	JobFailed: {Severity: Error, Action: Notify, Duration: 20,
+		Meaning: "A job of jobs.cfg cannot run, or its last run has failed.",
+		Advice:  "Read the log of its last task, which /etc/pve/.status/jobs.cfg names. The problem ends when the job succeeds or is changed."},
 	LinkDown: {Severity: Warning, Action: Notify, Duration: 45,
 		Meaning: "In a cluster with several links, a node reaches no other node on one of them.",
 		Advice:  "Check the cable, the switch and the interface of that link on node {node}."},

@@ -35,6 +35,9 @@ type Entry struct {
 	Problem
 	State  State  `json:"state"`
 	Sender string `json:"sender,omitempty"` // the node that has notified its beginning, or stands in for that node
+
+	// HasNotified says that this very node has notified the beginning, and so will notify the end.
+	HasNotified bool `json:"notified,omitempty"`
 }
 
 // IsOpen reports whether the entry belongs in the list of problems.

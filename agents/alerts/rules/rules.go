@@ -102,7 +102,10 @@ func (c Config) selects(s section.Parsed, p problem.Problem) bool {
 	}
 	for key, values := range own {
 		wanted := schema.SplitList(valueOf(s, key))
-		if len(wanted) > 0 && !slices.ContainsFunc(values, func(value string) bool { return slices.Contains(wanted, value) }) {
+		isWanted := func(value string) bool {
+			return slices.ContainsFunc(wanted, func(w string) bool { return w == value || key == "tag" && strings.EqualFold(w, value) })
+		}
+		if len(wanted) > 0 && !slices.ContainsFunc(values, isWanted) {
 			return false
 		}
 	}

@@ -9,7 +9,7 @@ import (
 const AlertsFile = "alerts.cfg"
 
 const alertConditions = "agent-failed backup-overdue ceph-health certificate-expiring clock-skew cluster-fault disk-failing file-failed file-pending " +
-	"file-warning git-drift guest-crashed guest-emulated guest-io-error guest-without-file ha-error link-down no-backup-job node-offline not-checked " +
+	"file-warning git-drift guest-crashed guest-emulated guest-io-error guest-without-file ha-error job-failed link-down no-backup-job node-offline not-checked " +
 	"notification-failed pool-degraded quorum-lost reboot-required replication-failed storage-full storage-inactive task-failed thin-metadata-full updates-available"
 
 // Alerts is alerts.cfg: which problems are listed and notified.
