@@ -113,6 +113,13 @@ type (
 		Proof(say func(format string, args ...any)) Proof
 	}
 
+	// A Repairer also takes back the chunks that its snapshots have lost.
+	Repairer interface {
+		Keeper
+		Holder
+		PutChunk(ctx context.Context, digest Digest, encoded []byte) error
+	}
+
 	// A Proof finds damage.
 	Proof interface {
 		// Snapshot reads all of one, and notes the result in it, as that of a task.

@@ -87,6 +87,7 @@ func (d domain) runVerify(ctx context.Context, r task.Request, log *task.Log) er
 		})
 		log.Printf("skipping %d backups that were verified within %d days", listed-len(all), days)
 	}
+	d.warnOfOtherKeys(id, all, log)
 	proof, read, failed := store.Proof(log.Printf), 0, 0
 	for _, s := range all {
 		name := path.Join(s.Namespace, s.String())
@@ -111,6 +112,24 @@ func (d domain) runVerify(ctx context.Context, r task.Request, log *task.Log) er
 	}
 	log.Printf("%d backups are intact", read)
 	return nil
+}
+
+// warnOfOtherKeys warns of the backups in a storage's own namespace that its encryption key does not
+// open. A verification needs no key, so it would not notice.
+func (d domain) warnOfOtherKeys(id string, all []datastore.Info, log *task.Log) {
+	c, _, err := d.Find(id)
+	if err != nil {
+		return
+	}
+	key, err := c.Key(d.Tree)
+	if err != nil || key == nil {
+		return
+	}
+	for _, s := range all {
+		if s.Namespace == c.Value("namespace") && s.Fingerprint != "" && s.Fingerprint != key.Fingerprint() {
+			log.Warnf("%s: %s", s, otherKey(s.Fingerprint, key.Fingerprint()))
+		}
+	}
 }
 
 // allSnapshots returns the snapshots of a storage, the newest first: also those of hosts and, if

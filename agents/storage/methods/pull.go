@@ -2,6 +2,8 @@ package methods
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 
@@ -26,7 +28,7 @@ var pullKeys = []string{keyFrom, "vmid", "bwlimit"}
 func (d domain) pulls() []method.Method {
 	return []method.Method{
 		{At: "POST /etcpve/nodes/{node}/storage/{storage}/pull", Tool: "pvesm pull <storage> <from>", OnNode: true, Do: d.pull,
-			Text:  "Pull backups from another datastore. Only backups newer than the existing ones are copied.",
+			Text:  "Pull backups from another datastore. Only backups newer than the existing ones are copied. Copies that have failed a verification are repaired.",
 			Needs: slices.Concat(method.On("/storage/{storage}", "Datastore.Allocate"), method.On("/storage/{from}", "Datastore.Allocate")),
 			Keys: schema.Keys{
 				keyFrom:   id().Must().Help("The source storage, of type datastore, pbs or s3."),
@@ -69,7 +71,10 @@ func (d domain) runPull(ctx context.Context, r task.Request, log *task.Log) erro
 		return err
 	}
 	limit, _ := strconv.ParseInt(r.Params["bwlimit"], 10, 64) // 0 if it was not given
-	o := pull.Options{Say: log.Printf, Limit: limit << 10, EncryptedOnly: target.Type == "s3" && key != nil}
+	o := pull.Options{Say: log.Printf, Limit: limit << 10}
+	if key != nil {
+		o.CheckKey = keyCheck(target.Type, key.Fingerprint(), log.Warnf)
+	}
 	if guests := schema.SplitList(r.Params["vmid"]); len(guests) > 0 {
 		o.Wants = func(s datastore.Snapshot) bool { return s.Type != "host" && slices.Contains(guests, s.ID) }
 	}
@@ -85,5 +90,30 @@ func (d domain) runPull(ctx context.Context, r task.Request, log *task.Log) erro
 	o.To = namespace
 	count, err := pull.Run(ctx, from, to, o)
 	log.Printf("%d backups of %s copied, %s fetched", count.Snapshots, render.Bytes(float64(count.Bytes), 2), render.Bytes(float64(count.Fetched), 2))
+	if count.Repaired > 0 {
+		log.Printf("%d damaged copies repaired", count.Repaired)
+	}
 	return err
+}
+
+// keyCheck returns the rule for copies to a storage that has an encryption key. A bucket takes only what
+// that key restores. Other types take everything, and warn of a backup that needs another key.
+func keyCheck(storageType, own string, warn func(format string, args ...any)) func(datastore.Snapshot, string) error {
+	return func(s datastore.Snapshot, fingerprint string) error {
+		switch isBucket := storageType == "s3"; {
+		case fingerprint == own:
+		case fingerprint == "" && isBucket:
+			return errors.New("the backup is not encrypted, and a copy would not be either; give the source storage an encryption-key")
+		case isBucket:
+			return fmt.Errorf("%s; give both storages the same encryption-key", otherKey(fingerprint, own))
+		case fingerprint != "":
+			warn("%s: %s", s, otherKey(fingerprint, own))
+		}
+		return nil
+	}
+}
+
+// otherKey describes a backup that a storage cannot restore, given the fingerprints of their keys.
+func otherKey(needed, own string) string {
+	return fmt.Sprintf("the backup needs the key %.23s, so this storage cannot restore it with its key %.23s", needed, own)
 }

@@ -7,6 +7,7 @@ import (
 
 	"etcpve/agents/kit/jobs"
 	"etcpve/agents/storage"
+	"etcpve/agents/storage/datastore"
 )
 
 // TestOneNodeCopies: the first of those that answer and have both storages, or the one that
@@ -36,6 +37,22 @@ func TestOneNodeCopies(t *testing.T) {
 		r, err := PullJobs(storage.Catalog{Tree: tree, Node: c.node}).Request(job(c.named))
 		if err != nil || (r != nil) != c.does || r != nil && (r.ID != "usb" || r.Params["from"] != "away" || r.Params["vmid"] != "100,101") {
 			t.Errorf("%+v: %+v, %v", c, r, err)
+		}
+	}
+}
+
+func TestCopiesThatTheTargetsKeyCannotRestore(t *testing.T) {
+	for _, c := range []struct {
+		target, key         string
+		isRefused, doesWarn bool
+	}{
+		{"s3", "aa", false, false}, {"s3", "bb", true, false}, {"s3", "", true, false},
+		{"datastore", "aa", false, false}, {"datastore", "bb", false, true}, {"pbs", "bb", false, true}, {"pbs", "", false, false},
+	} {
+		warned := false
+		err := keyCheck(c.target, "aa", func(string, ...any) { warned = true })(datastore.Snapshot{}, c.key)
+		if (err != nil) != c.isRefused || warned != c.doesWarn {
+			t.Errorf("%+v: got the error %v, and warned is %t", c, err, warned)
 		}
 	}
 }

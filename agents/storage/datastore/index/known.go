@@ -68,6 +68,13 @@ func (k *Known) Add(d blob.Digest, size int) (added bool, err error) {
 	return added, err
 }
 
+// Len returns the number of chunks.
+func (k *Known) Len() int64 {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.count
+}
+
 // AddAll makes the chunks of an index known.
 func (k *Known) AddAll(i *Index) error {
 	return i.Each(func(c Chunk) error {

@@ -120,6 +120,11 @@ func (s Store) Has(_ context.Context, digest datastore.Digest, encrypted bool) (
 	return true, touch(s.chunk(digest))
 }
 
+// PutChunk stores a chunk that a finished snapshot has lost.
+func (s Store) PutChunk(_ context.Context, digest datastore.Digest, encoded []byte) error {
+	return s.insert(digest, encoded)
+}
+
 // touch says that a chunk is used. Garbage collection goes by the time of the last access,
 // which no file system takes from reads alone.
 func touch(path string) error {

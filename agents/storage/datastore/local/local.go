@@ -34,7 +34,7 @@ type Store struct {
 
 var _ interface {
 	datastore.Store
-	datastore.Keeper
+	datastore.Repairer
 } = Store{}
 
 // The user "backup" of Debian has all files, for a backup server works as that one.

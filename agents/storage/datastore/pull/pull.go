@@ -31,19 +31,24 @@ type Options struct {
 	Wants    func(datastore.Snapshot) bool // nil for all
 	Say      func(format string, a ...any) // what becomes of each snapshot
 
-	Limit         int64 // bytes per second that are fetched on average; 0 for no limit
-	EncryptedOnly bool  // a snapshot that is not encrypted is an error
+	Limit int64 // bytes per second that are fetched on average; 0 for no limit
+
+	// CheckKey gets the fingerprint of the key of a snapshot that is to be copied, or "" if it is not
+	// encrypted. An error refuses the snapshot.
+	CheckKey func(s datastore.Snapshot, fingerprint string) error
 }
+
+func (o Options) wants(s datastore.Snapshot) bool { return o.Wants == nil || o.Wants(s) }
 
 // A Count says what was copied: bytes of content, and those that had to be fetched.
 type Count struct {
-	Snapshots      int
-	Bytes, Fetched int64
+	Snapshots, Repaired int
+	Bytes, Fetched      int64
 }
 
 // Run copies the snapshots that are newer than the last one of their group at the target. One
-// that fails holds up the later ones of its group until the next run, unless it is damaged or not
-// encrypted: that would be for ever.
+// that fails holds up the later ones of its group until the next run, unless it is damaged or
+// refused: that would be for ever. Before that, Run repairs the copies that are known to be damaged.
 func Run(ctx context.Context, from, to datastore.Store, o Options) (total Count, err error) {
 	there, err := from.Snapshots(ctx, o.From, "")
 	if err != nil {
@@ -53,6 +58,7 @@ func Run(ctx context.Context, from, to datastore.Store, o Options) (total Count,
 	if err != nil {
 		return total, fmt.Errorf("target: %w", err)
 	}
+	err = repairAll(ctx, from, to, there, here, o, &total)
 	last := map[string]time.Time{}
 	for _, i := range here {
 		if group := i.Type + "/" + i.ID; i.Time.After(last[group]) {
@@ -68,13 +74,13 @@ func Run(ctx context.Context, from, to datastore.Store, o Options) (total Count,
 		if ctx.Err() != nil {
 			return total, errors.Join(err, ctx.Err())
 		}
-		if failed[group] || !i.Time.After(last[group]) || o.Wants != nil && !o.Wants(i.Snapshot) {
+		if failed[group] || !i.Time.After(last[group]) || !o.wants(i.Snapshot) {
 			continue
 		}
-		c := &copying{from: from, to: to, target: i.Snapshot, encryptedOnly: o.EncryptedOnly, pace: tunnel.Paced(ctx, io.Discard, o.Limit)}
+		c := &copying{from: from, to: to, target: i.Snapshot, checkKey: o.CheckKey, pace: tunnel.Paced(ctx, io.Discard, o.Limit)}
 		c.target.Namespace = o.To
 		if e := c.run(ctx, i.Snapshot); e != nil {
-			failed[group] = !datastore.Lost(e) && !errors.Is(e, index.ErrDamaged) && !errors.Is(e, errNotEncrypted)
+			failed[group] = !datastore.Lost(e) && !errors.Is(e, index.ErrDamaged) && !errors.Is(e, errRefused)
 			o.Say("%s: %s", i, e)
 			err = errors.Join(err, fmt.Errorf("%s: %w", i, e))
 			continue
@@ -96,19 +102,35 @@ type copying struct {
 	known    index.Known // chunks that the target has
 	count    Count
 
-	encryptedOnly bool
-	paceMu        sync.Mutex // guards pace
-	pace          io.Writer  // a write waits for the bandwidth limit
+	checkKey func(datastore.Snapshot, string) error
+	paceMu   sync.Mutex // guards pace
+	pace     io.Writer  // a write waits for the bandwidth limit
 }
 
-var errNotEncrypted = errors.New("the backup is not encrypted, and a copy would not be either; give the source storage an encryption-key")
+var errRefused = errors.New("not copied")
 
-// isEncrypted reports whether all files of a snapshot are, except for the copy of its key that
-// only the master key opens.
-func isEncrypted(m *manifest.Manifest) bool {
-	return !slices.ContainsFunc(m.Files, func(f manifest.File) bool {
-		return f.Crypt != manifest.Encrypt && f.Name != "rsa-encrypted.key.blob"
-	})
+// keyOf returns the fingerprint of a snapshot's key, or "" unless all its files are encrypted, except
+// for the copy of the key that only the master key opens.
+func keyOf(m *manifest.Manifest) string {
+	isPlain := func(f manifest.File) bool { return f.Crypt != manifest.Encrypt && f.Name != "rsa-encrypted.key.blob" }
+	if slices.ContainsFunc(m.Files, isPlain) {
+		return ""
+	}
+	return cmp.Or(m.Unprotected.Fingerprint, "unknown")
+}
+
+// readManifest returns the manifest of the source as text, and parsed.
+func (c *copying) readManifest(ctx context.Context) ([]byte, *manifest.Manifest, error) {
+	encoded, err := c.source.File(ctx, manifest.Name)
+	if err != nil {
+		return nil, nil, err
+	}
+	text, err := (*blob.Key)(nil).Decode(encoded)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s: %w", manifest.Name, err)
+	}
+	m, err := manifest.Parse(text, nil)
+	return text, m, err
 }
 
 func (c *copying) run(ctx context.Context, s datastore.Snapshot) (err error) {
@@ -116,21 +138,14 @@ func (c *copying) run(ctx context.Context, s datastore.Snapshot) (err error) {
 		return err
 	}
 	defer c.source.Close()
-	encoded, err := c.source.File(ctx, manifest.Name)
+	text, m, err := c.readManifest(ctx)
 	if err != nil {
 		return err
 	}
-	var everybody *blob.Key
-	text, err := everybody.Decode(encoded)
-	if err != nil {
-		return fmt.Errorf("%s: %w", manifest.Name, err)
-	}
-	m, err := manifest.Parse(text, nil)
-	if err != nil {
-		return err
-	}
-	if c.encryptedOnly && !isEncrypted(m) {
-		return errNotEncrypted
+	if c.checkKey != nil {
+		if err := c.checkKey(s, keyOf(m)); err != nil {
+			return fmt.Errorf("%w: %w", errRefused, err)
+		}
 	}
 	if c.session, err = c.to.Begin(ctx, c.target); err != nil {
 		return fmt.Errorf("target: %w", err)
@@ -143,7 +158,7 @@ func (c *copying) run(ctx context.Context, s datastore.Snapshot) (err error) {
 	}
 	// What was read and found sound there, was not read here.
 	if text, err = manifest.Amend(text, "verify_state", nil); err == nil {
-		err = c.session.Blob(ctx, manifest.Name, everybody.Encode(text))
+		err = c.session.Blob(ctx, manifest.Name, (*blob.Key)(nil).Encode(text))
 	}
 	if err != nil {
 		return err
@@ -208,7 +223,7 @@ func (c *copying) index(ctx context.Context, f manifest.File, i *index.Index) er
 				return errors.Join(err, work.Wait())
 			}
 			entries = append(entries, datastore.Entry{Offset: part.Start, Size: part.Size(), Digest: part.Digest})
-			work.Go(func() error { return c.chunk(ctx, to, part, f.Crypt == manifest.Encrypt) })
+			work.Go(func() error { return c.chunk(ctx, to.Chunk, part, f.Crypt == manifest.Encrypt) })
 		}
 		if err := work.Wait(); err != nil {
 			return err
@@ -225,7 +240,7 @@ func (c *copying) index(ctx context.Context, f manifest.File, i *index.Index) er
 }
 
 // chunk has the target keep a chunk, which is fetched unless it is there.
-func (c *copying) chunk(ctx context.Context, to datastore.Index, part index.Chunk, encrypted bool) error {
+func (c *copying) chunk(ctx context.Context, put func(context.Context, datastore.Digest, int, []byte) error, part index.Chunk, encrypted bool) error {
 	if added, err := c.known.Add(part.Digest, part.Size()); !added || err != nil {
 		return err // the target has it when this batch is done
 	}
@@ -248,5 +263,5 @@ func (c *copying) chunk(ctx context.Context, to datastore.Index, part index.Chun
 	if err != nil {
 		return err
 	}
-	return to.Chunk(ctx, part.Digest, part.Size(), encoded)
+	return put(ctx, part.Digest, part.Size(), encoded)
 }

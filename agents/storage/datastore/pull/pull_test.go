@@ -3,8 +3,10 @@ package pull_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -188,11 +190,61 @@ func TestAPlainBackupIsRefusedAndHoldsUpNoLaterOne(t *testing.T) {
 		t.Fatal(err)
 	}
 	encrypted := keep(t, from, "100", 1, []byte("files"))
-	_, err = pull.Run(t.Context(), from, to, pull.Options{Say: t.Logf, EncryptedOnly: true})
-	if err == nil || !strings.Contains(err.Error(), "is not encrypted") {
+	_, err = pull.Run(t.Context(), from, to, pull.Options{Say: t.Logf, CheckKey: func(_ datastore.Snapshot, fingerprint string) error {
+		if key, _ := blob.NewKey([32]byte{1}); fingerprint == key.Fingerprint() {
+			return nil
+		}
+		return fmt.Errorf("it has the key %q", fingerprint)
+	}})
+	if err == nil || !strings.Contains(err.Error(), `it has the key ""`) {
 		t.Errorf("got the error %v, want one about encryption", err)
 	}
 	if all, err := to.Snapshots(t.Context(), "", ""); err != nil || len(all) != 1 || all[0].String() != encrypted.String() {
 		t.Errorf("got the copies %v, %v; want only %s", all, err, encrypted)
+	}
+}
+
+func TestDamagedCopiesAreRepaired(t *testing.T) {
+	dir, from := datastoretest.MemoryDir(t), newStore(t)
+	if err := local.Create(dir); err != nil {
+		t.Fatal(err)
+	}
+	to, err := local.Open(dir, "root@pam")
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := []datastore.Snapshot{keep(t, from, "100", 1, []byte("same")), keep(t, from, "100", 2, []byte("same")), keep(t, from, "101", 1, []byte("other"))}
+	run := func() (pull.Count, error) { return pull.Run(t.Context(), from, to, pull.Options{Say: t.Logf}) }
+	verify := func(want bool) {
+		t.Helper()
+		for _, n := range all {
+			if sound, err := to.Proof(t.Logf).Snapshot(t.Context(), n, ""); sound != want || err != nil {
+				t.Fatalf("%s: sound is %t, %v; want %t", n, sound, err, want)
+			}
+		}
+	}
+	_, err = run()
+	chunks, _ := filepath.Glob(dir + "/.chunks/*/*")
+	if err != nil || len(chunks) != 2 {
+		t.Fatalf("got the chunks %q, %v; want two", chunks, err)
+	}
+	if err := errors.Join(os.Remove(chunks[0]), os.WriteFile(chunks[1], []byte("rotten"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	verify(false)
+	for _, want := range []int{3, 0} {
+		if count, err := run(); err != nil || count.Repaired != want {
+			t.Errorf("got %+v, %v; want %d repaired", count, err, want)
+		}
+	}
+	verify(true)
+
+	all = all[:1]
+	if err := os.Remove(filepath.Join(dir, all[0].String(), "pct.conf.blob")); err != nil {
+		t.Fatal(err)
+	}
+	verify(false)
+	if _, err := run(); err == nil || !strings.Contains(err.Error(), "still damaged") {
+		t.Errorf("a copy without its configuration: got the error %v, want that it is still damaged", err)
 	}
 }

@@ -58,8 +58,7 @@ type Store struct {
 
 var _ interface {
 	datastore.Store
-	datastore.Keeper
-	datastore.Holder
+	datastore.Repairer
 	datastore.NamespaceLister
 } = (*Store)(nil)
 

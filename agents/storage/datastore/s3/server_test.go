@@ -22,6 +22,7 @@ import (
 	"etcpve/agents/storage/datastore/blob"
 	"etcpve/agents/storage/datastore/datastoretest"
 	"etcpve/agents/storage/datastore/index"
+	"etcpve/agents/storage/datastore/pull"
 	"etcpve/agents/storage/datastore/s3/s3test"
 	"etcpve/fixtures/long"
 )
@@ -38,6 +39,9 @@ func TestWithARealServer(t *testing.T) {
 		"failures":             testFailuresDeleteNothing,
 		"locked-long-listing":  testLongListing,
 		"verification":         testVerification,
+		"lost-chunk":           testLostChunk,
+		"locked-lost-chunk":    testLostChunk,
+		"locked-pull":          testPullAfterLoss,
 		"foreign":              testForeignDatastore,
 		"locked-deletion":      testLockedBackupsSurvive,
 		"locked-reuse":         testReusedChunksAreLocked,
@@ -104,6 +108,11 @@ func (s *site) write(t *testing.T, key, content string) {
 	options := minio.PutObjectOptions{DisableContentSha256: true} // Ceph 16 refuses a streaming signature of no data
 	_, err := s.Client.PutObject(t.Context(), s.bucket, "store/"+key, strings.NewReader(content), int64(len(content)), options)
 	check(t, err)
+}
+
+func (s *site) remove(t *testing.T, key string) {
+	t.Helper()
+	check(t, s.Client.RemoveObject(t.Context(), s.bucket, "store/"+key, minio.RemoveObjectOptions{}))
 }
 
 func check(t *testing.T, err error) {
@@ -426,6 +435,43 @@ func testVerification(t *testing.T, s *site) {
 	check(t, verify(datastore.Sound))
 }
 
+// testLostChunk: something else, such as a lifecycle rule, deletes a chunk of the last backup.
+func testLostChunk(t *testing.T, s *site) {
+	ctx, store := t.Context(), s.open(t, nil)
+	if strings.HasPrefix(s.bucket, "locked") {
+		store.lock.Days = 30
+	}
+	check(t, backUp(ctx, store, snapshot("100", 1), disk(1, 2)))
+	s.remove(t, chunkKey(2))
+	check(t, errors.Join(backUp(ctx, store, snapshot("100", 2), disk(1, 2)), compare(ctx, store, snapshot("100", 2), disk(1, 2))))
+	if all, err := store.Snapshots(ctx, "", "100"); err != nil || all[0].Verified != datastore.Failed {
+		t.Errorf("got %+v, %v; want the first backup marked as damaged", all, err)
+	}
+}
+
+// testPullAfterLoss: a new copy is complete although the last one is not, and the next pull repairs that one.
+func testPullAfterLoss(t *testing.T, s *site) {
+	ctx, near := t.Context(), s.open(t, func(o *Options) { o.Datastore = "near" })
+	far := s.open(t, func(o *Options) { o.Lock.Days = 30 })
+	run := func(wantCopied, wantRepaired int) {
+		t.Helper()
+		if count, err := pull.Run(ctx, near, far, pull.Options{Say: t.Logf}); err != nil || count.Snapshots != wantCopied || count.Repaired != wantRepaired {
+			t.Fatalf("got %+v, %v; want %d copied and %d repaired", count, err, wantCopied, wantRepaired)
+		}
+	}
+	check(t, backUp(ctx, near, snapshot("100", 1), disk(1, 2)))
+	run(1, 0)
+	s.remove(t, chunkKey(1))
+	s.remove(t, chunkKey(2))
+	check(t, backUp(ctx, near, snapshot("100", 2), disk(1, 3)))
+	run(1, 0)
+	check(t, compare(ctx, far, snapshot("100", 2), disk(1, 3)))
+	run(0, 1)
+	check(t, compare(ctx, far, snapshot("100", 1), disk(1, 2)))
+	_, _, err := s.Client.GetObjectRetention(ctx, s.bucket, "store/"+chunkKey(2), "")
+	check(t, err)
+}
+
 func testForeignDatastore(t *testing.T, s *site) {
 	ctx, store, n := t.Context(), s.open(t, nil), snapshot("100", 1)
 	check(t, backUp(ctx, store, n, disk(1)))
@@ -492,9 +538,8 @@ func testReusedChunksAreLocked(t *testing.T, s *site) {
 			t.Errorf("backup %d: the chunk is locked as %s until %s after %d requests, want %v", hour, *mode, until, requests.Load(), want)
 		}
 	}
-	check(t, s.Client.RemoveObject(t.Context(), s.bucket, "store/"+chunkKey(1), minio.RemoveObjectOptions{}))
 	store := s.open(t, func(o *Options) { o.Lock.Days = 80 })
-	wantError(t, "a backup on a missing chunk", backUp(t.Context(), store, snapshot("100", 10), disk(1)), "the previous backup is damaged")
+	wantError(t, "a backup that loses a chunk meanwhile", backUp(t.Context(), store, snapshot("100", 10), disk(1), func() { s.remove(t, chunkKey(1)) }), "the previous backup is damaged")
 	check(t, errors.Join(backUp(t.Context(), store, snapshot("100", 11), disk(1)), compare(t.Context(), store, snapshot("100", 11), disk(1))))
 }
 

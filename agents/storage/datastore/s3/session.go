@@ -5,12 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path"
+	"slices"
 	"strings"
-	"sync"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/datastore/backend"
@@ -27,11 +26,9 @@ type session struct {
 	locked   index.Known // the chunks that have this lock already
 	base     *source     // the group's last snapshot, nil if there is none of use
 	baseName datastore.Snapshot
-	manifest []byte // kept back until the end
+	indexes  map[string]*index.Index // of the base, by name; the bucket has all their chunks
+	manifest []byte                  // kept back until the end
 	ended    bool
-
-	mu      sync.Mutex              // guards indexes
-	indexes map[string]*index.Index // of the base, by name
 }
 
 // Begin makes a snapshot, and removes what a crash has left in its group. It waits while a garbage
@@ -47,7 +44,7 @@ func (s *Store) Begin(ctx context.Context, n datastore.Snapshot) (datastore.Sess
 	if err := s.claim(ctx); err != nil {
 		return nil, err
 	}
-	w := &session{store: s, dir: dir, lock: s.lock.retentionAt(time.Now()), indexes: map[string]*index.Index{}}
+	w := &session{store: s, dir: dir, lock: s.lock.retentionAt(time.Now())}
 	group := parentDir(dir)
 	if w.lease, err = s.takeLeaseUnless(ctx, writing, group, leasePrefix(writing, group)); err != nil {
 		return nil, fmt.Errorf("%s: %w", n, err)
@@ -87,8 +84,49 @@ func (w *session) begin(ctx context.Context, n datastore.Snapshot) error {
 	case !backend.IsUsableBase(base.manifest):
 		return base.Close()
 	}
-	w.base = base
+	err = w.adoptBase(ctx, base)
+	if datastore.Lost(err) || errors.Is(err, index.ErrDamaged) { // without a base, what is missing is uploaded again
+		err = w.markBaseDamaged(ctx)
+	}
+	if w.base == nil {
+		base.Close()
+	}
+	return err
+}
+
+// adoptBase makes a snapshot the base if the bucket still has all its chunks. Others than this
+// product may delete objects, as a lifecycle rule does.
+func (w *session) adoptBase(ctx context.Context, base *source) error {
+	m, err := backend.ParseManifest(base.manifest)
+	if err != nil {
+		return err
+	}
+	indexes := map[string]*index.Index{}
+	for _, f := range m.Files {
+		if backend.CheckIndexName(f.Name) != nil { // a blob
+			continue
+		}
+		if indexes[f.Name], err = base.Index(ctx, f.Name); err != nil {
+			return err
+		}
+	}
+	if err := w.store.confirmChunks(ctx, slices.Collect(maps.Values(indexes))); err != nil {
+		return err
+	}
+	if w.lock.Mode != "" && recordedRetention(base.manifest).covers(w.lock) {
+		for _, i := range indexes {
+			if err := w.locked.AddAll(i); err != nil {
+				return err
+			}
+		}
+	}
+	w.base, w.indexes = base, indexes
 	return nil
+}
+
+// markBaseDamaged records a failed verification in the group's last snapshot.
+func (w *session) markBaseDamaged(ctx context.Context) error {
+	return w.store.amend(ctx, w.baseName, "verify_state", manifest.Result{UPID: manifest.ServerUPID(""), State: datastore.Failed})
 }
 
 // namespaceFile is an empty object by which Proxmox Backup Server recognizes a namespace.
@@ -158,24 +196,11 @@ func (w *session) Previous(ctx context.Context, name string) ([]byte, error) {
 }
 
 // PreviousIndex returns an index of the last snapshot.
-func (w *session) PreviousIndex(ctx context.Context, name string) (*index.Index, error) {
-	if w.base == nil {
-		return nil, fs.ErrNotExist
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (w *session) PreviousIndex(_ context.Context, name string) (*index.Index, error) {
 	if i := w.indexes[name]; i != nil {
 		return i, nil
 	}
-	i, err := w.base.Index(ctx, name)
-	if err == nil && w.lock.Mode != "" && recordedRetention(w.base.manifest).covers(w.lock) {
-		err = w.locked.AddAll(i)
-	}
-	if err != nil {
-		return nil, err
-	}
-	w.indexes[name] = i
-	return i, nil
+	return nil, fs.ErrNotExist
 }
 
 // Blob stores a small file. The manifest comes last, whenever it is given.
@@ -235,6 +260,14 @@ func (s *Store) Has(ctx context.Context, digest datastore.Digest, _ bool) (bool,
 	return size > 0, err
 }
 
+// PutChunk uploads a chunk that a finished snapshot has lost.
+func (s *Store) PutChunk(ctx context.Context, digest datastore.Digest, encoded []byte) error {
+	if err := s.claim(ctx); err != nil {
+		return err
+	}
+	return s.bucket.put(ctx, backend.ChunkPath(digest), encoded, s.lock.retentionAt(time.Now()))
+}
+
 // An indexWriter writes an index.
 type indexWriter struct {
 	*backend.Builder
@@ -274,8 +307,7 @@ func (i *indexWriter) Close(ctx context.Context, size int64, checksum datastore.
 	return w.lease.guard(ctx, func(ctx context.Context) error {
 		err := w.lockChunks(ctx, sealed)
 		if errors.Is(err, fs.ErrNotExist) && w.base != nil { // or every later backup would fail on it too
-			failed := manifest.Result{UPID: manifest.ServerUPID(""), State: datastore.Failed}
-			err = errors.Join(fmt.Errorf("the previous backup is damaged, so the next one will upload what is missing: %w", err), w.store.amend(ctx, w.baseName, "verify_state", failed))
+			err = errors.Join(fmt.Errorf("the previous backup is damaged, so the next one will upload what is missing: %w", err), w.markBaseDamaged(ctx))
 		}
 		if err != nil {
 			return err
@@ -289,17 +321,7 @@ func (w *session) lockChunks(ctx context.Context, i *index.Index) error {
 	if w.lock.Mode == "" {
 		return nil
 	}
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(workers)
-	err := i.Each(func(c index.Chunk) error {
-		isNew, err := w.locked.Add(c.Digest, c.Size())
-		if isNew {
-			group.Go(func() error { return w.store.bucket.extendLock(ctx, backend.ChunkPath(c.Digest), w.lock) })
-		}
-		return errors.Join(err, ctx.Err())
+	return forNewChunks(ctx, i, &w.locked, func(ctx context.Context, digest datastore.Digest) error {
+		return w.store.bucket.extendLock(ctx, backend.ChunkPath(digest), w.lock)
 	})
-	if failed := group.Wait(); failed != nil {
-		return failed
-	}
-	return err
 }
