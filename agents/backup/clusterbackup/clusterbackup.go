@@ -8,7 +8,10 @@ package clusterbackup
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"crypto/x509"
 	"encoding/json"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -25,6 +28,7 @@ import (
 	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/datastore/blob"
 	"etcpve/cfs/format/user"
+	"etcpve/cfs/layout/treefile"
 )
 
 // TaskType is that of the task which backs up one node.
@@ -42,7 +46,8 @@ const (
 const format = 1
 
 type header struct {
-	Format int `json:"format"`
+	Format  int    `json:"format"`
+	Cluster string `json:"cluster,omitempty"` // see clusterID
 }
 
 // groupPrefix and the name of a node are the ID of its group.
@@ -124,7 +129,7 @@ func (n Node) backUp(ctx context.Context, to target, s datastore.Snapshot) (err 
 	if err != nil {
 		return err
 	}
-	text, err := json.Marshal(header{format})
+	text, err := json.Marshal(header{format, n.clusterID()})
 	if err != nil {
 		return err
 	}
@@ -151,6 +156,21 @@ func (n Node) backUp(ctx context.Context, to target, s datastore.Snapshot) (err 
 		}
 	}
 	return b.Finish(ctx, "")
+}
+
+// clusterID tells clusters apart that share a datastore and a key. It is a hash of the public key of
+// the cluster's CA, which outlasts a renewal, or "" if that cannot be read.
+func (n Node) clusterID() string {
+	text, _ := treefile.ReadFile(filepath.Join(n.Tree, "pve-root-ca.pem")) // a backup matters more
+	block, _ := pem.Decode(text)
+	if block == nil {
+		return ""
+	}
+	authority, err := x509.ParseCertificate(block.Bytes)
+	if err != nil {
+		return ""
+	}
+	return fmt.Sprintf("%x", sha256.Sum256(authority.RawSubjectPublicKeyInfo))
 }
 
 // writeTree copies the database, because a walk of the mount would not show one moment.

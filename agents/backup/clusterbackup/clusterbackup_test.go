@@ -2,7 +2,12 @@ package clusterbackup
 
 import (
 	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,11 +24,11 @@ import (
 )
 
 // withoutPmxcfs runs real programs, except that "pvecm backup" writes a fixed text.
-type withoutPmxcfs struct{}
+type withoutPmxcfs struct{ tree string }
 
-func (withoutPmxcfs) Run(ctx context.Context, c host.Command) ([]byte, error) {
+func (r withoutPmxcfs) Run(ctx context.Context, c host.Command) ([]byte, error) {
 	if c.Argv[0] == "pvecm" {
-		return nil, os.WriteFile(c.Argv[2], []byte("the tree"), 0o600)
+		return nil, os.WriteFile(c.Argv[2], []byte(r.tree), 0o600)
 	}
 	return host.System{}.Run(ctx, c)
 }
@@ -53,7 +58,7 @@ func newNode(t *testing.T) (Node, target) {
 		"etc/ssh/ssh_host_ed25519_key":   "old key", "etc/fstab": "old disks", "var/lib/pve-cluster/config.db": "",
 	})
 	tree := filepath.Join(root, "etc/pve")
-	n := Node{storage.Catalog{Tree: tree, Node: "n1", Plugins: map[string]storage.Plugin{"datastore": plugin.New(tree)}}, withoutPmxcfs{}, root}
+	n := Node{storage.Catalog{Tree: tree, Node: "n1", Plugins: map[string]storage.Plugin{"datastore": plugin.New(tree)}}, withoutPmxcfs{"the tree"}, root}
 	to, err := n.openTarget(t.Context(), "vault")
 	check(t, err)
 	return n, to
@@ -68,7 +73,9 @@ func TestOnlyPortableFilesAreInstalled(t *testing.T) {
 	check(t, n.backUp(t.Context(), to, snapshot("n1", 1)))
 	put(t, n.Root, map[string]string{"etc/ssh/ssh_host_ed25519_key": "new key", "etc/fstab": "new disks"})
 	check(t, n.backUp(t.Context(), to, snapshot("n1", 2)))
-	u, err := n.Unpack(t.Context(), "vault", snapshot("n1", 1).Time)
+	choice, err := n.ChooseFiles(t.Context(), "vault", snapshot("n1", 1).Time)
+	check(t, err)
+	u, err := n.Unpack(t.Context(), "vault", choice)
 	check(t, err)
 	_, err = n.InstallFiles(t.Context(), u)
 	check(t, err)
@@ -107,8 +114,14 @@ func TestBackupsThatAreRefused(t *testing.T) {
 	n, to := newNode(t)
 	refused := func(want string) {
 		t.Helper()
-		if _, err := n.Unpack(t.Context(), "vault", time.Time{}); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("got the error %v, want one with %q", err, want)
+		for _, choose := range []func(context.Context, string, time.Time) (Choice, error){n.ChooseFiles, n.ChooseCluster} {
+			choice, err := choose(t.Context(), "vault", time.Time{})
+			if err == nil {
+				_, err = n.Unpack(t.Context(), "vault", choice)
+			}
+			if err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("got the error %v, want one with %q", err, want)
+			}
 		}
 	}
 	refused("no such backup of the node n1")
@@ -125,4 +138,47 @@ func TestBackupsThatAreRefused(t *testing.T) {
 	refused("has format 2")
 	check(t, os.Remove(filepath.Join(n.Tree, "priv/storage/vault.enc")))
 	refused("has no encryption-key")
+}
+
+// authority returns a new certificate of the CA with one of several keys.
+func authority(t *testing.T, seed byte) string {
+	key := ed25519.NewKeyFromSeed(slices.Repeat([]byte{seed}, ed25519.SeedSize))
+	der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{}, &x509.Certificate{}, key.Public(), key)
+	check(t, err)
+	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
+}
+
+func TestTheTreeComesFromTheClustersNewestBackup(t *testing.T) {
+	n, to := newNode(t)
+	for day, c := range []struct {
+		node    string
+		cluster byte
+	}{{"n1", 1}, {"n1", 1}, {"n2", 1}, {"n3", 1}, {"stranger", 2}, {"stranger", 2}} {
+		text := fmt.Sprint(c.node, " on ", day+1)
+		n.Runner = withoutPmxcfs{text}
+		put(t, n.Root, map[string]string{"etc/pve/pve-root-ca.pem": authority(t, c.cluster), "etc/fstab": text})
+		check(t, n.backUp(t.Context(), to, snapshot(c.node, day+1)))
+	}
+	for _, c := range []struct {
+		at          time.Time
+		tree, files string
+		newer       int
+	}{
+		{time.Time{}, "n3 on 4", "n1 on 2", 1},
+		{snapshot("", 3).Time, "n2 on 3", "n1 on 2", 0},
+		{snapshot("", 1).Time, "n1 on 1", "n1 on 1", 0},
+	} {
+		choice, err := n.ChooseCluster(t.Context(), "vault", c.at)
+		check(t, err)
+		u, err := n.Unpack(t.Context(), "vault", choice)
+		check(t, err)
+		tree, _ := os.ReadFile(filepath.Join(u.Dir, treeFile))
+		files, _ := os.ReadFile(filepath.Join(u.Dir, "etc/fstab"))
+		if string(tree) != c.tree || string(files) != c.files || len(choice.Newer) != c.newer {
+			t.Errorf("got the tree of %q, the files of %q and the newer backups %v; want %+v", tree, files, choice.Newer, c)
+		}
+	}
+	if choice, err := n.ChooseCluster(t.Context(), "vault", snapshot("", 5).Time); err == nil {
+		t.Errorf("the time of another cluster's backup: got %s, want an error", choice.Tree)
+	}
 }

@@ -28,7 +28,7 @@ type backups struct{ node clusterbackup.Node }
 func (b backups) commands() []cli.Command {
 	id := cli.Param{Name: "storage", Rule: schema.Named("pve-storage-id").Must().Help("Name of a storage of type datastore, pbs or s3 that has an encryption key.")}
 	member := cli.Param{Name: "hostname", Optional: true, Rule: schema.Text().Help("Host name or IP address of a cluster member. Omit it with --join-info.")}
-	when := schema.Keys{"time": schema.Text().Help("Time of the backup, as 'pvenode backup list' shows it. The default is this node's newest backup.")}
+	when := schema.Keys{"time": schema.Text().Help("Time of the backup, as 'pvenode backup list' shows it. The default is the newest.")}
 	return []cli.Command{
 		{Words: "backup create", Summary: "Back up the cluster's configuration and this node's /etc, encrypted.", Run: b.create, Args: []cli.Param{id},
 			Options: schema.Keys{"prune-backups": definitions.Jobs.Base["prune-backups"]}},
@@ -76,17 +76,6 @@ func backupTime(c *cli.Call) (time.Time, error) {
 	return at, nil
 }
 
-func (b backups) unpack(ctx context.Context, c *cli.Call) (u clusterbackup.Unpacked, err error) {
-	at, err := backupTime(c)
-	if err != nil {
-		return u, err
-	}
-	if u, err = b.node.Unpack(ctx, c.Value("storage"), at); err == nil {
-		fmt.Fprintf(c.Out, "read the backup %s\n", u.Snapshot)
-	}
-	return u, err
-}
-
 // passedOn returns the options of a call that pvecm takes under the same names: the links and some others.
 func passedOn(c *cli.Call, others ...string) (words []string) {
 	for _, name := range append(slices.Sorted(maps.Keys(corosync.Linked(schema.Keys{}))), others...) {
@@ -103,13 +92,25 @@ the same guests on a shared storage destroy their disks.
 Are you sure you want to continue (yes/no)? `
 
 func (b backups) restoreCluster(ctx context.Context, c *cli.Call) error {
+	at, err := backupTime(c)
+	if err != nil {
+		return err
+	}
+	choice, err := b.node.ChooseCluster(ctx, c.Value("storage"), at)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(c.Out, "the cluster's configuration comes from %s\nthis node's own files come from %s\n", choice.Tree, choice.Files)
+	for _, newer := range choice.Newer {
+		fmt.Fprintf(c.Err, "warning: %s is newer, but has another CA or encryption key; to restore that one, give this machine the host name %s\n", newer, newer.Node)
+	}
 	if !c.Bool("force") {
 		fmt.Fprint(c.Out, restoreWarning)
 		if answer, _ := bufio.NewReader(c.In).ReadString('\n'); strings.TrimSpace(answer) != "yes" {
 			return errors.New("not confirmed: answer 'yes', or give --force")
 		}
 	}
-	u, err := b.unpack(ctx, c)
+	u, err := b.node.Unpack(ctx, c.Value("storage"), choice)
 	if err != nil {
 		return err
 	}
@@ -145,10 +146,19 @@ func (b backups) restoreMember(ctx context.Context, c *cli.Call) error {
 }
 
 func (b backups) restoreFiles(ctx context.Context, c *cli.Call) error {
-	u, err := b.unpack(ctx, c)
+	at, err := backupTime(c)
 	if err != nil {
 		return err
 	}
+	choice, err := b.node.ChooseFiles(ctx, c.Value("storage"), at)
+	if err != nil {
+		return err
+	}
+	u, err := b.node.Unpack(ctx, c.Value("storage"), choice)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(c.Out, "read the backup %s\n", choice.Files)
 	return b.install(ctx, c, u)
 }
 
