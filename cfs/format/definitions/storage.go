@@ -28,7 +28,7 @@ var Storage = &section.Definition{
 		"disable":                  boolean().Help("Disable this entry without deleting it. The default is 0."),
 		"domain":                   text(256).Help("Windows domain of the CIFS user."),
 		"encryption-key":           text().Secret().Help("Key that encrypts the backups; autogen generates one. It is stored in priv/storage."),
-		"endpoint":                 matches(`https?://[A-Za-z0-9.:\[\]-]+/?`).Help("URL of the S3 server without the bucket, such as https://s3.example.org."),
+		"endpoint":                 matches(`https?://[A-Za-z0-9.:\[\]-]+/?`).Expect("a URL with http:// or https:// and without the bucket, such as https://s3.example.org:9000").Help("URL of the S3 server without the bucket, such as https://s3.example.org."),
 		"export":                   named("pve-storage-path").Help("Path of the NFS export on the server."),
 		"fingerprint":              matches("([A-Fa-f0-9]{2}:){31}[A-Fa-f0-9]{2}").Help("SHA-256 fingerprint of the server's TLS certificate, if no trusted CA has signed it."),
 		"format":                   oneOf("raw qcow2 subvol vmdk").Help("Default format of new disk images."),

@@ -136,6 +136,12 @@ func (p Plugin) Status(ctx context.Context, c *storage.Config) (storage.Status, 
 	if err != nil {
 		return storage.Status{}, err
 	}
+	// A bucket cannot lose Object Lock, so it is checked once. A key for restores may lack the permission.
+	if last.settings != settings && o.AsOf.IsZero() {
+		if err := store.CheckObjectLock(ctx); errors.Is(err, s3.ErrNoObjectLock) {
+			return storage.Status{}, err
+		}
+	}
 	recentStatus.Store(key, statusEntry{settings, storage.Status{Used: used}, time.Now()})
 	return storage.Status{Used: used}, nil
 }

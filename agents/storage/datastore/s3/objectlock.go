@@ -99,9 +99,12 @@ func (b bucket) extendLock(ctx context.Context, key string, wanted retention) er
 	return b.put(ctx, key, data, wanted)
 }
 
-// checkObjectLock refuses a bucket that cannot lock objects, if the options ask for locks. Some
+// ErrNoObjectLock says that the options ask for locks, and that the bucket has none.
+var ErrNoObjectLock = errors.New("does not have Object Lock enabled")
+
+// CheckObjectLock refuses a bucket that cannot lock objects, if the options ask for locks. Some
 // servers would accept the objects and ignore the lock.
-func (s *Store) checkObjectLock(ctx context.Context) error {
+func (s *Store) CheckObjectLock(ctx context.Context) error {
 	if s.lock.Days == 0 {
 		return nil
 	}
@@ -111,7 +114,7 @@ func (s *Store) checkObjectLock(ctx context.Context) error {
 		return err
 	})
 	if err == nil && state != "Enabled" || refusalOf(err).Code == "ObjectLockConfigurationNotFoundError" {
-		return fmt.Errorf("object-lock: the bucket %s does not have Object Lock enabled", s.bucket.name)
+		return fmt.Errorf("object-lock: the bucket %s %w; enable it there, or delete the option", s.bucket.name, ErrNoObjectLock)
 	}
 	return err
 }

@@ -38,7 +38,7 @@ func (s *Store) Begin(ctx context.Context, n datastore.Snapshot) (datastore.Sess
 	if err != nil {
 		return nil, err
 	}
-	if err := s.checkObjectLock(ctx); err != nil {
+	if err := s.CheckObjectLock(ctx); err != nil {
 		return nil, err
 	}
 	if err := s.claim(ctx); err != nil {
