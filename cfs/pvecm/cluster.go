@@ -255,7 +255,7 @@ func (d *daemon) settle(ctx context.Context, mount string, before cluster.Report
 		return fmt.Errorf("the node was added to the cluster configuration, but the join did not complete: %w", err)
 	}
 	err = retryWithoutQuorum(ctx, func() error {
-		return complete(mountedTree{mount: mount, node: node, now: time.Now(), say: func(string, ...any) {}})
+		return complete(mountedTree{mount: mount, node: node, now: time.Now(), addresses: join.Addresses(), say: func(string, ...any) {}})
 	})
 	if err != nil {
 		return fmt.Errorf("the node has joined, but its files were not created; run 'pvecm updatecerts': %w", err)

@@ -111,6 +111,7 @@ func upkeep() []cli.Command {
 			}},
 		{Words: "updatecerts", Summary: "Create this node's missing directories, keys and certificates, and renew certificates that expire within 30 days. pmxcfs also does this automatically, and running the command again changes nothing.", Run: updatecerts,
 			Options: asks(schema.Keys{
+				"addresses":           about(schema.Bool(), "Also renew the certificate, with the same key, if it lacks an IP address of this machine."),
 				"force":               about(schema.Bool(), "Generate a new certificate even if the current one is still valid."),
 				"silent":              about(schema.Bool(), "Print nothing on success."),
 				"unmerge-known-hosts": about(schema.Bool().Else(0), "Accepted for compatibility; SSH host keys are stored per node and never merged."),

@@ -30,6 +30,7 @@ func TestCommandsAreThoseOfProxmoxVE(t *testing.T) {
 		"add: <hostname> is optional: true, want false":           "--join-info names the host",
 		"add: --mount is no option of Proxmox VE":                 tree,
 		"mtunnel: --mount is no option of Proxmox VE":             tree,
+		"updatecerts: --addresses is no option of Proxmox VE":     "unlike --force, it keeps the key",
 		"updatecerts: --mount is no option of Proxmox VE":         tree,
 		"updatecerts: --node is no option of Proxmox VE":          "a lab has several nodes on a machine",
 		"expected: --force is no option of Proxmox VE":            "Raft must be told that votes are gone for good",

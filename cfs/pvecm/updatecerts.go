@@ -9,8 +9,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -30,7 +32,8 @@ const renewedWithin = 10 * time.Second
 type mountedTree struct {
 	mount, node string
 	now         time.Time
-	renew       bool // the certificate, in any case
+	renew       bool         // the certificate, in any case
+	addresses   []netip.Addr // the certificate is renewed if it lacks one
 	say         func(format string, args ...any)
 }
 
@@ -40,6 +43,9 @@ func updatecerts(_ context.Context, c *cli.Call) error {
 			fmt.Fprintf(c.Out, format+"\n", args...)
 		}
 	}}
+	if c.Bool("addresses") {
+		p.addresses = join.Addresses()
+	}
 	if p.node == "" {
 		var err error
 		if p.node, err = hostname(); err != nil {
@@ -153,7 +159,7 @@ func (p mountedTree) certificates() error {
 			}
 			return nil
 		case join.NodeOf(old) != p.node || !authority.Signed(old): // anew
-		case !join.IsDue(old, p.now):
+		case !join.IsDue(old, p.now) && hasAddresses(old, p.addresses):
 			return nil
 		default:
 			cert, err := authority.Renew(old, p.node, join.Addresses(), p.now)
@@ -175,6 +181,11 @@ func (p mountedTree) certificates() error {
 		return err
 	}
 	return p.save(certName, cert)
+}
+
+// hasAddresses reports whether a certificate is valid for all of some addresses.
+func hasAddresses(cert *x509.Certificate, addresses []netip.Addr) bool {
+	return !slices.ContainsFunc(addresses, func(a netip.Addr) bool { return cert.VerifyHostname(a.String()) != nil })
 }
 
 // hostKey is the public key by which the SSH server of this machine is known.

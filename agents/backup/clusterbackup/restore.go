@@ -89,7 +89,7 @@ func (n Node) RestoreTree(ctx context.Context, id string, u Unpacked, links []st
 	if _, err := n.Runner.Run(ctx, host.Command{Argv: []string{"pvecm", "restore", filepath.Join(u.Dir, treeFile), "--replace"}}); err != nil {
 		return errors.Join(err, os.RemoveAll(u.Dir)) // it has the cluster's secrets
 	}
-	if err := errors.Join(n.redefineStorage(ctx, current.config, current.key, secrets), n.recreateCluster(ctx, links)); err != nil {
+	if err := errors.Join(n.redefineStorage(ctx, current.config, current.key, secrets), n.recreateCluster(ctx, links), n.updateCertificate(ctx)); err != nil {
 		return fmt.Errorf("the configuration was restored, but: %w", err)
 	}
 	return nil
@@ -167,6 +167,11 @@ func (n Node) recreateCluster(ctx context.Context, links []string) error {
 	if _, err := n.Runner.Run(ctx, host.Command{Argv: append([]string{"pvecm", "create", old.Cluster}, links...)}); err != nil {
 		return fmt.Errorf("run 'pvecm create %s' again: %w", old.Cluster, err)
 	}
-	_, err = n.Runner.Run(ctx, host.Command{Argv: []string{"pvecm", "updatecerts", "--silent"}})
+	return nil
+}
+
+// updateCertificate makes the restored certificate valid for this machine's addresses.
+func (n Node) updateCertificate(ctx context.Context) error {
+	_, err := n.Runner.Run(ctx, host.Command{Argv: []string{"pvecm", "updatecerts", "--silent", "--addresses"}})
 	return err
 }
