@@ -27,6 +27,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/datastore/blob"
+	"etcpve/agents/storage/prune"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout/treefile"
 )
@@ -49,9 +50,6 @@ type header struct {
 	Format  int    `json:"format"`
 	Cluster string `json:"cluster,omitempty"` // see clusterID
 }
-
-// groupPrefix and the name of a node are the ID of its group.
-const groupPrefix = "etcpve-"
 
 const keyKeep = "prune-backups"
 
@@ -98,7 +96,7 @@ func (n Node) Handlers() map[string]task.Handler {
 		if err != nil {
 			return err
 		}
-		s := datastore.Snapshot{Namespace: to.config.Value("namespace"), Type: "host", ID: groupPrefix + n.Node, Time: time.Now().Truncate(time.Second)}
+		s := datastore.Snapshot{Namespace: to.config.Value("namespace"), Type: "host", ID: prune.ClusterGroup + n.Node, Time: time.Now().Truncate(time.Second)}
 		if err := n.backUp(ctx, to, s); err != nil {
 			return err
 		}
@@ -214,23 +212,11 @@ func (n Node) writePackages(ctx context.Context, to io.Writer) error {
 
 // prune removes this node's backups that a retention rule does not keep.
 func (n Node) prune(ctx context.Context, to target, keep storage.Retention, say func(string, ...any)) error {
-	all, err := backupsIn(ctx, to, to.config, n.Node)
-	if err != nil {
-		return err
-	}
-	var candidates []*storage.Candidate
-	snapshots := map[*storage.Candidate]datastore.Snapshot{}
-	for _, b := range all {
-		if !b.Protected {
-			c := &storage.Candidate{Created: b.Time.Unix()}
-			candidates, snapshots[c] = append(candidates, c), b.Snapshot
-		}
-	}
-	keep.Decide(candidates, host.Location())
-	for _, c := range candidates {
+	decided, err := prune.DecideCluster(ctx, n.Catalog, to.config.ID, keep, n.Node)
+	for _, c := range decided {
 		if c.Mark == storage.Remove {
-			say("removing the backup %s", snapshots[c])
-			err = errors.Join(err, to.Forget(ctx, snapshots[c]))
+			say("removing backup '%s'", c.ID)
+			err = errors.Join(err, n.Free(ctx, c.ID))
 		}
 	}
 	return err

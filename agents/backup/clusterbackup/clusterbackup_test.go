@@ -20,6 +20,7 @@ import (
 	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/datastore/blob"
 	"etcpve/agents/storage/datastore/datastoretest"
+	"etcpve/agents/storage/prune"
 	plugin "etcpve/plugins/storage/datastore"
 )
 
@@ -65,7 +66,7 @@ func newNode(t *testing.T) (Node, target) {
 }
 
 func snapshot(node string, day int) datastore.Snapshot {
-	return datastore.Snapshot{Type: "host", ID: groupPrefix + node, Time: time.Date(2026, 1, day, 12, 0, 0, 0, time.UTC)}
+	return datastore.Snapshot{Type: "host", ID: prune.ClusterGroup + node, Time: time.Date(2026, 1, day, 12, 0, 0, 0, time.UTC)}
 }
 
 func TestOnlyPortableFilesAreInstalled(t *testing.T) {

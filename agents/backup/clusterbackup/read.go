@@ -16,6 +16,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/datastore"
+	"etcpve/agents/storage/prune"
 	"etcpve/cfs/format/user"
 )
 
@@ -35,18 +36,14 @@ func (n Node) List(ctx context.Context, id string) ([]Backup, error) {
 	if err != nil {
 		return nil, err
 	}
-	return backupsIn(ctx, store, s, "")
+	return backupsIn(ctx, store, s)
 }
 
-// backupsIn returns the backups of a node, or of all for "", the oldest first.
-func backupsIn(ctx context.Context, store datastore.Store, s *storage.Config, node string) (all []Backup, err error) {
-	group := ""
-	if node != "" {
-		group = groupPrefix + node
-	}
-	found, err := store.Snapshots(ctx, s.Value("namespace"), group)
+// backupsIn returns the backups of all nodes, the oldest first.
+func backupsIn(ctx context.Context, store datastore.Store, s *storage.Config) (all []Backup, err error) {
+	found, err := store.Snapshots(ctx, s.Value("namespace"), "")
 	for _, info := range found {
-		if of, ok := strings.CutPrefix(info.ID, groupPrefix); ok && info.Type == "host" && (node == "" || of == node) {
+		if of, ok := strings.CutPrefix(info.ID, prune.ClusterGroup); ok && info.Type == "host" {
 			all = append(all, Backup{info, of})
 		}
 	}
@@ -87,7 +84,7 @@ func (n Node) ChooseCluster(ctx context.Context, id string, at time.Time) (c Cho
 	if err != nil {
 		return c, err
 	}
-	all, err := backupsIn(ctx, from, from.config, "")
+	all, err := backupsIn(ctx, from, from.config)
 	if err != nil {
 		return c, err
 	}

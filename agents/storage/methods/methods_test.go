@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"etcpve/agents/rest/resttest"
 	"etcpve/agents/storage"
 	deposit "etcpve/agents/storage/datastore"
+	"etcpve/agents/storage/datastore/datastoretest"
 	"etcpve/plugins/storage/datastore"
 	"etcpve/plugins/storage/dir"
 )
@@ -182,6 +184,36 @@ func TestBackupsArePruned(t *testing.T) {
 	for name, stays := range map[string]bool{old: false, kept: true, other: true} {
 		if _, err := os.Stat(filepath.Join(at, "dump", name)); (err == nil) != stays {
 			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestPruningAStorageIncludesTheBackupsOfTheCluster(t *testing.T) {
+	tree, s := serve(t)
+	tree.Put("storage.cfg", "datastore: two\n\tpath "+datastoretest.MemoryDir(t)+"\n")
+	c := storage.Catalog{Tree: tree.Dir, Node: "n1", Plugins: map[string]storage.Plugin{"datastore": datastore.New(tree.Dir)}}
+	store, _, err := c.Depot(t.Context(), "two", "root@pam")
+	tree.Must(err)
+	for n, id := range []string{"etcpve-n1", "etcpve-n2", "etcpve-n2", "laptop", "laptop"} {
+		b, err := deposit.Create(t.Context(), store, deposit.Snapshot{Type: "host", ID: id, Time: time.Unix(int64(n+1), 0)}, nil)
+		tree.Must(err)
+		tree.Must(b.Blob(t.Context(), "notes.conf", []byte("x")))
+		tree.Must(b.Finish(t.Context(), ""))
+	}
+	for _, c := range []struct {
+		filter string
+		want   []int64
+	}{{"&type=qemu", []int64{1, 2, 3, 4, 5}}, {"&vmid=100", []int64{1, 2, 3, 4, 5}}, {"", []int64{1, 3, 4, 5}}} {
+		_, body := s.Ask("DELETE", "/api2/json/nodes/n1/storage/two/prunebackups?prune-backups=keep-last=1"+c.filter, resttest.Root, nil)
+		result := await(t, tree, body)
+		all, err := store.Snapshots(t.Context(), "", "")
+		tree.Must(err)
+		var left []int64
+		for _, i := range all {
+			left = append(left, i.Time.Unix())
+		}
+		if slices.Sort(left); result != "OK" || !slices.Equal(left, c.want) {
+			t.Errorf("with %q: got %s and the backups %v, want %v", c.filter, result, left, c.want)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
+	"etcpve/agents/storage/prune"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/tasks"
 )
@@ -18,7 +19,10 @@ import (
 // pruneTask is the type of task that removes superfluous backups, as Proxmox VE calls it.
 const pruneTask = "prunebackups"
 
-const keyKeep = "prune-backups"
+const (
+	keyKeep      = "prune-backups"
+	keyGuestType = "guest-type" // the task's name for the parameter "type", which in its file is the type of task
+)
 
 // prunes are the methods that apply rules of retention.
 func (d domain) prunes() []method.Method {
@@ -44,7 +48,7 @@ func mayPrune(c *method.Call) error {
 }
 
 // decide applies the rule that is asked for, or that of the storage.
-func (d domain) decide(ctx context.Context, values map[string]string) ([]storage.Candidate, error) {
+func (d domain) decide(ctx context.Context, values map[string]string, kind string) ([]storage.Candidate, error) {
 	id := values["storage"]
 	s, _, err := d.Activate(ctx, id)
 	if err == nil {
@@ -62,11 +66,11 @@ func (d domain) decide(ctx context.Context, values map[string]string) ([]storage
 		return nil, method.BadParameter(map[string]string{keyKeep: err.Error()})
 	}
 	vmid, _ := strconv.ParseUint(values["vmid"], 10, 32) // 0 if it was not given
-	return d.Decide(ctx, id, keep, values["type"], uint32(vmid))
+	return prune.Decide(ctx, d.Catalog, id, keep, kind, uint32(vmid))
 }
 
 func (d domain) foresee(ctx context.Context, c *method.Call) (any, error) {
-	decided, err := d.decide(ctx, c.Values)
+	decided, err := d.decide(ctx, c.Values, c.Values["type"])
 	if err != nil {
 		return nil, err
 	}
@@ -84,8 +88,8 @@ func (d domain) foresee(ctx context.Context, c *method.Call) (any, error) {
 // prune has a task remove what the rule does not keep.
 func (d domain) prune(ctx context.Context, c *method.Call) (any, error) {
 	r := task.Request{Type: pruneTask, User: c.Caller.String(), Params: map[string]string{}}
-	for _, key := range []string{"storage", keyKeep, "type", "vmid"} {
-		if value := c.Values[key]; value != "" {
+	for parameter, key := range map[string]string{"storage": "storage", keyKeep: keyKeep, "type": keyGuestType, "vmid": "vmid"} {
+		if value := c.Values[parameter]; value != "" {
 			r.Params[key] = value
 		}
 	}
@@ -95,7 +99,7 @@ func (d domain) prune(ctx context.Context, c *method.Call) (any, error) {
 
 // runPrune is the task. One that cannot be removed saves no other.
 func (d domain) runPrune(ctx context.Context, r task.Request, log *task.Log) error {
-	decided, err := d.decide(ctx, r.Params)
+	decided, err := d.decide(ctx, r.Params, r.Params[keyGuestType])
 	for _, b := range decided {
 		if b.Mark != storage.Remove {
 			continue

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"etcpve/agents/storage"
+	"etcpve/agents/storage/prune"
 	"etcpve/cfs/cli"
 )
 
@@ -29,7 +30,7 @@ func (p Node) prune(ctx context.Context, c *cli.Call) error {
 		decided, err = pruner.Prune(ctx, s, keep, c.Value("type"), vmidOf(c), c.Bool("dry-run"))
 		remove = func(string) error { return nil } // they are gone
 	} else {
-		decided, err = p.Decide(ctx, s.ID, keep, c.Value("type"), vmidOf(c))
+		decided, err = prune.Decide(ctx, p.Catalog, s.ID, keep, c.Value("type"), vmidOf(c))
 	}
 	switch {
 	case err != nil:

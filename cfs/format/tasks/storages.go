@@ -78,7 +78,9 @@ func backupTypes() []Type {
 		{Name: "vzverify", Text: "Test a backup: restore the guest in isolation, boot it, and delete it.",
 			Keys:  schema.Keys{"volume": schema.Text().Must().Help("Volume ID of the backup, in the form STORAGE:NAME."), "verify": backup["verify"]},
 			Extra: schema.Keys{"tmpdir": schema.Text().Help("Temporary directory for the disks of the restored guest.")}},
-		{Name: "prunebackups", Text: "Delete the backups that the retention rule does not keep.", Extra: store, Aliases: byID, Keys: schema.Keys{
+		{Name: "prunebackups", Text: "Delete the backups that the retention rule does not keep.", Aliases: byID, Extra: store.With(schema.Keys{
+			"guest-type": schema.Choice("qemu", "lxc").Help("Consider only backups of VMs (qemu) or of containers (lxc)."),
+		}), Keys: schema.Keys{
 			"prune-backups": retention.Help("Retention settings, such as keep-last=3,keep-weekly=4. They override the retention settings of the storage."),
 			"vmid":          VMID().Help("Consider only the backups of the guest with this VMID."),
 		}},

@@ -20,6 +20,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/datastore/remote"
+	"etcpve/agents/storage/prune"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout/treefile"
 	"etcpve/plugins/storage/depot"
@@ -112,6 +113,17 @@ func (p Plugin) Prune(ctx context.Context, c *storage.Config, keep storage.Reten
 			groups[s.Type+"/"+s.ID] = s
 		}
 	}
+	if kind == "" && vmid == 0 {
+		snapshots, err := store.Snapshots(ctx, c.Value("namespace"), "")
+		if err != nil {
+			return nil, err
+		}
+		for _, s := range snapshots {
+			if prune.IsOfCluster(s.Snapshot) {
+				groups[s.Type+"/"+s.ID] = datastore.Snapshot{Namespace: c.Value("namespace"), Type: s.Type, ID: s.ID}
+			}
+		}
+	}
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
 		part, e := store.Prune(ctx, groups[name], keep, preview)
 		err = errors.Join(err, e)
@@ -123,8 +135,8 @@ func (p Plugin) Prune(ctx context.Context, c *storage.Config, keep storage.Reten
 }
 
 func candidate(c *storage.Config, d remote.Decided) storage.Candidate {
-	b := storage.Candidate{ID: c.ID + ":backup/" + d.String(), Created: d.Time.Unix(), Protected: d.Protected, Type: depot.Subtypes[d.Type], Mark: storage.Remove}
-	vmid, _ := strconv.ParseUint(d.ID, 10, 32) // it is one of those that are listed
+	b := storage.Candidate{ID: c.ID + ":backup/" + d.String(), Created: d.Time.Unix(), Protected: d.Protected, Type: cmp.Or(depot.Subtypes[d.Type], d.Type), Mark: storage.Remove}
+	vmid, _ := strconv.ParseUint(d.ID, 10, 32) // 0 for a host
 	b.VMID = uint32(vmid)
 	switch {
 	case d.Protected:

@@ -1,0 +1,75 @@
+// Package prune applies a retention rule to a whole storage: to the backups of guests, and to those of
+// the cluster, which a storage does not list as volumes.
+package prune
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"etcpve/agents/kit/host"
+	"etcpve/agents/storage"
+	"etcpve/agents/storage/datastore"
+	"etcpve/cfs/format/user"
+)
+
+// ClusterGroup and the name of a node are the ID of the group with that node's backups of the cluster.
+const ClusterGroup = "etcpve-"
+
+// IsOfCluster reports whether a snapshot is a backup of a cluster. Those of other hosts are not this
+// product's to prune.
+func IsOfCluster(s datastore.Snapshot) bool {
+	return s.Type == "host" && strings.HasPrefix(s.ID, ClusterGroup)
+}
+
+// Decide is Catalog.Decide. Without a kind or a vmid, it adds the backups of the cluster.
+func Decide(ctx context.Context, c storage.Catalog, id string, keep storage.Retention, kind string, vmid uint32) ([]storage.Candidate, error) {
+	decided, err := c.Decide(ctx, id, keep, kind, vmid)
+	if err != nil || kind != "" || vmid != 0 {
+		return decided, err
+	}
+	ofCluster, err := DecideCluster(ctx, c, id, keep, "")
+	if err != nil {
+		return nil, err
+	}
+	return append(decided, ofCluster...), nil
+}
+
+// DecideCluster marks the backups of the cluster that a node has made, or those of each node for "".
+func DecideCluster(ctx context.Context, c storage.Catalog, id string, keep storage.Retention, node string) ([]storage.Candidate, error) {
+	s, p, err := c.Activate(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	depot, ok := p.(storage.Depot)
+	if !ok {
+		return nil, nil
+	}
+	store, err := depot.Store(s, user.Root)
+	if err != nil {
+		return nil, err
+	}
+	only := ""
+	if node != "" {
+		only = ClusterGroup + node
+	}
+	all, err := store.Snapshots(ctx, s.Value("namespace"), only)
+	if err != nil {
+		return nil, err
+	}
+	all = slices.DeleteFunc(all, func(i datastore.Info) bool { return !IsOfCluster(i.Snapshot) })
+	decided, groups := make([]storage.Candidate, len(all)), map[string][]*storage.Candidate{}
+	for n, i := range all {
+		decided[n] = storage.Candidate{ID: id + ":backup/" + i.String(), Created: i.Time.Unix(), Protected: i.Protected, Type: "host"}
+		if i.Protected {
+			decided[n].Mark = storage.Protected
+		} else {
+			groups[i.ID] = append(groups[i.ID], &decided[n])
+		}
+	}
+	for _, group := range groups {
+		keep.Decide(group, host.Location())
+	}
+	slices.SortFunc(decided, func(a, b storage.Candidate) int { return strings.Compare(a.ID, b.ID) })
+	return decided, nil
+}
