@@ -15,7 +15,7 @@ var Storage = &section.Definition{
 		"as-of":                    matches(`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:Z|[+-]\d\d:\d\d)`).Help("Show the S3 datastore read-only as it was at this time, such as 2026-01-02T03:00:00Z. The bucket must keep object versions."),
 		"base":                     named("pve-volume-id").Help("Volume on which the storage is built, such as an iSCSI LUN, as STORAGE:NAME."),
 		"blocksize":                named("pve-storage-zfs-blocksize").Help("Block size of new ZFS volumes, such as 16k."),
-		"bucket":                   matches(`[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]`).Help("Name of the S3 bucket, which must exist."),
+		"bucket":                   matches(`[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]`).Expect("a name of 3 to 63 lower-case letters, digits, dots and hyphens").Help("Name of the S3 bucket, which must exist."),
 		"bwlimit":                  properties(bandwidth).Help("Bandwidth limits for each kind of operation, in KiB/s. The default is no limit."),
 		"comstar_hg":               text().Help("Has no effect: only LIO is supported as the iSCSI provider."),
 		"comstar_tg":               text().Help("Has no effect: only LIO is supported as the iSCSI provider."),
