@@ -10,6 +10,12 @@ func Noun(kind layout.Kind) string {
 	return "VM"
 }
 
+// LiveMigration returns the parameters with which the agents move a running VM by themselves. Its
+// local disks go along, and so do the connections that its firewall has accepted.
+func LiveMigration(target string) map[string]string {
+	return map[string]string{"target": target, "online": "1", "with-local-disks": "1", "with-conntrack-state": "1"}
+}
+
 // TaskType is what Proxmox VE calls the task that does something with a guest of a
 // kind: "start", "snapshot", "migrate", ….
 func TaskType(kind layout.Kind, what string) string {

@@ -204,11 +204,11 @@ func (g guests) hasArrived(at layout.Guest) bool {
 // migrate has a guest moved by the task that everybody uses for that.
 func (g guests) migrate(from layout.Guest, target string, online, restart bool) error {
 	params := map[string]string{"target": target}
+	if online {
+		params = guestkit.LiveMigration(target)
+	}
 	if restart {
 		params["restart"] = "1"
-	}
-	if online {
-		params["online"], params["with-local-disks"] = "1", "1"
 	}
 	return task.Ask(g.ctx, g.files.Root, g.node, task.Request{Type: guestkit.TaskType(from.Kind, "migrate"), ID: strconv.FormatUint(uint64(from.VMID), 10), Params: params})
 }

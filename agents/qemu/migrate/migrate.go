@@ -16,6 +16,8 @@ import (
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/node"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout"
 )
 
 // Types of tasks, as Proxmox VE calls them.
@@ -65,10 +67,20 @@ func (vms) Live(ctx context.Context, j job.Job) (move.Live, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := live{effect: r.Config, conntrack: r.Conntrack || j.Bool("with-conntrack-state")}
+	l := live{effect: r.Config, conntrack: (r.Conntrack || j.Bool("with-conntrack-state")) && hasFilteredNIC(r.Config)}
 	l.accel, _, _ = strings.Cut(r.Accel, " ")
 	l.hardware, err = at.Hardware(ctx, j.VMID)
 	return l, err
+}
+
+// hasFilteredNIC reports whether the firewall marks any connection as the VM's.
+func hasFilteredNIC(c cmdline.Config) bool {
+	for key, value := range c {
+		if nic, err := guest.ParseNet(layout.QEMU, key, value); err == nil && schema.IsTrue(nic.Options["firewall"], false) {
+			return true
+		}
+	}
+	return false
 }
 
 // Stay lets the guest go on in the QEMU that it has here.

@@ -111,7 +111,7 @@ func (k *Keeper) move(ctx context.Context, d desired) error {
 	case d.file.Kind == layout.LXC:
 		r.Params["restart"] = "1"
 	case d.record.Runs():
-		r.Params["online"], r.Params["with-local-disks"] = "1", "1"
+		r.Params = guestkit.LiveMigration(d.file.Node)
 	}
 	return task.Asking{Tree: k.files.Tree, Node: k.files.Node, GoesOn: true}.Do(ctx, r)
 }
