@@ -140,6 +140,7 @@ func (b *Boot) remembered() string {
 }
 
 func (b *Boot) writePowers(ctx context.Context) error {
+	wasDrained := maintenance.IsDraining(view.Dir(b.Tree), b.Node) // a rolling update does not wait for the delay
 	if err := wait.Sleep(ctx, b.delay()); err != nil {
 		return err
 	}
@@ -147,7 +148,7 @@ func (b *Boot) writePowers(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if b.restorePower() {
+	if wasDrained || b.restorePower() {
 		for _, s := range starters {
 			if content, _ := treefile.ReadFile(Path(b.Tree, s.Config.VMID)); format.PowerState(string(content)) == string(Running) {
 				b.awaitStorage(ctx, s.Config.VMID)

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"etcpve/cfs/format/maintenance"
 	"etcpve/cfs/layout"
 )
 
@@ -45,6 +46,22 @@ func TestBootWaitsForTheDelayOfTheNode(t *testing.T) {
 		err := errors.Join(os.MkdirAll(node, 0o755), os.WriteFile(node+"/config", []byte("startall-onboot-delay: 30\n"), 0o600), b.writePowers(t.Context()))
 		if waited := time.Since(b.Began); err != nil || waited != 30*time.Second {
 			t.Errorf("waited %s, %v", waited, err)
+		}
+	})
+}
+
+// The rolling update ends the drain while the node still waits for its delay.
+func TestADrainedNodeStartsNoGuestThatWasOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, isDrained := range []bool{true, false} {
+			b := newBoot(t, map[string]string{"100": "onboot: 1\n"})
+			record := maintenance.RecordPath("n1")
+			must(t, errors.Join(writeTree(b, "nodes/n1/config", "startall-onboot-delay: 30\n"), writeTree(b, record, string(maintenance.Record{Draining: isDrained}.Encode()))))
+			time.AfterFunc(time.Second, func() { must(t, writeTree(b, record, "")) })
+			b.Run(t.Context(), func(uint32) error { return nil })
+			if got, err := b.Asks(100); (got == Running) == isDrained || err != nil {
+				t.Errorf("drained %t: the guest is to be %q, %v", isDrained, got, err)
+			}
 		}
 	})
 }
