@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"reflect"
 
+	"etcpve/agents/guest/guestkit"
 	hafiles "etcpve/agents/ha/files"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
@@ -48,7 +49,7 @@ func (a *Agent) Apply(ctx context.Context, _ string, action *plan.Action) error 
 			r.Task = &maintenance.Task{UPID: upid, Verb: string(action.Verb), VMID: action.Guest.VMID, Text: action.Text, Process: report.OwnProcess().Value}
 			return
 		}
-		r.Failure, r.FailedRequest = action.Text+": "+refusal.Error(), action.Request
+		r.Fail(action.Text+": "+refusal.Error(), action.Request)
 		if r.Update != nil {
 			r.Update.BootID = ""
 		}
@@ -94,7 +95,7 @@ func migrationOf(g plan.Guest, target string) schema.Values {
 	if g.Kind == layout.LXC {
 		return schema.Values{"target": target, "restart": "1"}
 	}
-	return schema.Values{"target": target, "online": "1", "with-local-disks": "1"}
+	return guestkit.LiveMigration(target)
 }
 
 // pathOf returns the place of a guest in the API.

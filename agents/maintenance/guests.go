@@ -49,12 +49,44 @@ func (c *cluster) readGuests(ctx context.Context) error {
 		if at.Node == c.desired.Node && g.Lock == "" {
 			c.findObstacles(ctx, &g)
 		}
-		if place, isBound := constraints.Affinity(resources.ID(at.Kind, at.VMID)); g.Managed && isBound && place.Strict {
-			g.Nodes = slices.DeleteFunc(g.Nodes, func(node string) bool { _, isNamed := place.Nodes[node]; return !isNamed })
+		if g.Managed {
+			g.Excluded = c.excludedByHA(at, constraints, all)
 		}
 		c.Guests = append(c.Guests, g)
 	}
 	return nil
+}
+
+// excludedByHA returns the nodes to which HA will not move a guest, each with the reason. It chooses only
+// among those of the highest priority, and avoids those on which a guest runs that has to be apart.
+func (c *cluster) excludedByHA(g layout.Guest, constraints rules.Constraints, all []layout.Guest) map[string]string {
+	const unnamed = -1
+	sid, excluded := resources.ID(g.Kind, g.VMID), map[string]string{}
+	place, _ := constraints.Affinity(sid)
+	priorities, best := map[string]int{}, unnamed
+	for name, n := range c.Nodes {
+		priority, isNamed := place.Nodes[name]
+		if !isNamed {
+			priority = unnamed
+		}
+		if priorities[name] = priority; name != g.Node && n.Unavailable == "" {
+			best = max(best, priority)
+		}
+	}
+	for name, priority := range priorities {
+		if priority == unnamed && place.Strict {
+			excluded[name] = "is excluded by an HA rule"
+		} else if priority < best {
+			excluded[name] = "has a lower priority in an HA rule"
+		}
+	}
+	rivals := constraints.Apart(sid)
+	for _, other := range all {
+		if slices.Contains(rivals, resources.ID(other.Kind, other.VMID)) && c.stateOf(other) != plan.Stopped {
+			excluded[other.Node] = fmt.Sprint("has ", plan.Guest{Guest: other}, ", from which an HA rule keeps it apart")
+		}
+	}
+	return excluded
 }
 
 func (c *cluster) readGuest(at layout.Guest) (plan.Guest, error) {
@@ -71,6 +103,11 @@ func (c *cluster) readGuest(at layout.Guest) (plan.Guest, error) {
 	g.OnDrain, g.Balance = c.desired.PolicyOf(at.VMID, schema.SplitList(config.Main.Get("tags")), users.VMs[int(at.VMID)])
 	g.Copies, g.Memory = slices.Sorted(maps.Keys(copies.Copies)), int64(guest.Memory(at.Kind, config.Main))<<20
 	g.ShutdownTimeout = power.DownTime(config.Main.Get("startup"))
+	for _, nic := range guest.Nets(at.Kind, config.Main) {
+		if nic.Bridge != "" {
+			g.Bridges = append(g.Bridges, nic.Bridge)
+		}
+	}
 	measured := c.samples.Guests[at.VMID].MemoryHost
 	if at.Kind == layout.QEMU { // a container's cores are only a limit
 		g.CPUs = guestview.Guest{Config: config}.CPUs()

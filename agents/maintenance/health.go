@@ -2,30 +2,55 @@ package maintenance
 
 import (
 	"context"
+	"slices"
+	"strings"
 
 	"etcpve/agents/alerts/problem"
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/maintenance/plan"
 	clusterplan "etcpve/agents/plan/cluster"
+	"etcpve/agents/storage"
 	"etcpve/cfs/format/maintenance"
 	"etcpve/cfs/layout"
 )
 
 // problems returns why the cluster is not healthy enough to update the node, or to give it its guests back.
 func (c *cluster) problems(ctx context.Context) (reasons []string, err error) {
-	node := c.desired.Node
 	if reasons, err = c.errorsOfCluster(); err != nil {
 		return nil, err
 	}
-	if state := reconcile.Read(c.options.Tree, "nodes/"+node+"/storage.cfg").State; state == "" || state == reconcile.Unknown {
-		reasons = append(reasons, "the node has not activated its storages yet")
+	inactive, err := c.inactiveStorages()
+	if err != nil {
+		return nil, err
 	}
+	reasons = append(reasons, inactive...)
 	if err := c.options.CephIsUp(ctx); err != nil {
 		reasons = append(reasons, "Ceph: "+err.Error())
 	}
 	behind, err := c.replicasBehind()
 	return append(reasons, behind...), err
+}
+
+// inactiveStorages does not wait for the minute after which the list of problems has such a storage:
+// after a reboot, the guests would return before it. From then on the list decides.
+func (c *cluster) inactiveStorages() (reasons []string, err error) {
+	node := c.desired.Node
+	status := reconcile.Read(c.options.Tree, "nodes/"+node+"/"+storage.File)
+	if status.State == "" || status.State == reconcile.Unknown {
+		return []string{"the node has not activated its storages yet"}, nil
+	}
+	listed, err := problem.Read(c.options.Tree)
+	for _, line := range status.Lines() {
+		id, isStorage := strings.CutPrefix(line.Key, "storage ")
+		isListed := slices.ContainsFunc(listed, func(p problem.Problem) bool {
+			return p.Condition == problem.StorageInactive && p.Node == node && p.Storage == id
+		})
+		if isStorage && line.Value == "inactive" && !isListed {
+			reasons = append(reasons, "the storage "+id+" is not active yet")
+		}
+	}
+	return reasons, err
 }
 
 // errorsOfCluster returns the entries of the list of problems that are errors. The operator overrules

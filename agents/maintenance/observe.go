@@ -70,7 +70,6 @@ func (o Options) readCluster(d Desired) (c *cluster, err error) {
 		s := c.samples.Nodes[name]
 		n := plan.Node{Online: m.Nodes[name].Online || name == m.Self, CPUs: int(s.CPUs.Number()), BusyCPUs: s.CPU.Number() * s.CPUs.Number(),
 			Memory: int64(s.Memory.Number()), Free: int64(s.MemoryFree.Number())}
-		lrm, _ := hafiles.Tree{Root: o.Tree}.LRM(name) // HA reports a status that cannot be read
 		switch {
 		case !n.Online:
 			n.Unavailable = "is offline"
@@ -78,8 +77,8 @@ func (o Options) readCluster(d Desired) (c *cluster, err error) {
 			n.Unavailable = "has not reported its usage"
 		case bool(status.Requests[name].Maintenance):
 			n.Unavailable = "is in HA's maintenance mode"
-		case lrm.Mode == ha.ModeShutdown && c.HA.InUse:
-			n.Unavailable = "is shutting down"
+		default:
+			readOffer(o.AgentsStatus(name), &n)
 		}
 		c.Nodes[name] = n
 	}

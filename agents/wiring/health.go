@@ -11,6 +11,7 @@ import (
 
 	"etcpve/agents/alerts"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/maintenance"
 	replicationmethods "etcpve/agents/replication/methods"
 	"etcpve/agents/rest"
 )
@@ -71,6 +72,9 @@ func (h health) report(all []*supervised) reconcile.Report {
 			r.Errors = append(r.Errors, fmt.Sprintf("agent %s: %v", s.name, now.failure))
 		}
 		r.Lines = append(r.Lines, reconcile.Line{Key: "agent " + s.name, Value: fmt.Sprintf(healthFormat, state, now.restarts)})
+	}
+	if h.process == agentsProcess {
+		r.Lines = append(r.Lines, maintenance.Offer(h.boot("", h.log).IsShuttingDown())...)
 	}
 	return r
 }

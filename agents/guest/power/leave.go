@@ -31,6 +31,12 @@ func (b *Boot) leavers() string { return filepath.Join(filepath.Dir(b.File), "le
 // Leaves reports whether a guest has to be off because the node goes down.
 func (b *Boot) Leaves(vmid uint32) bool { return b.leaving()[vmid] }
 
+// IsShuttingDown reports whether the node has begun to shut its guests down.
+func (b *Boot) IsShuttingDown() bool {
+	_, err := os.Stat(b.leavers())
+	return err == nil
+}
+
 func (b *Boot) leaving() map[uint32]bool {
 	text, err := os.ReadFile(b.leavers())
 	if err != nil {
@@ -84,6 +90,9 @@ func (b *Boot) Leave(ctx context.Context, runs Look) (err error) {
 		return err
 	}
 	var off []byte
+	if len(steps) == 0 && b.bootDone() { // high availability may take long for its guests
+		return statefile.Write(b.leavers(), nil, 0o600)
+	}
 	for len(steps) > 0 {
 		first := slices.IndexFunc(steps, func(s Step) bool { return s.Startup.rank() == steps[len(steps)-1].Startup.rank() })
 		group := steps[first:]

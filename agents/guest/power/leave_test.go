@@ -36,6 +36,9 @@ func TestGuestsLeaveInReverseOrder(t *testing.T) {
 	if s, err := b.Asks(100); s != Stopped || err != nil {
 		t.Errorf("guest 100 shall be %q, %v", s, err)
 	}
+	if !b.IsShuttingDown() {
+		t.Error("the node does not count as shutting down")
+	}
 	must(t, b.Stay())
 	if s, err := b.Asks(100); s != Running || err != nil {
 		t.Errorf("when the node stays, guest 100 shall be %q, %v", s, err)

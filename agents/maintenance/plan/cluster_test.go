@@ -35,6 +35,8 @@ type machine struct {
 	needsReboot, neverBoots  bool
 	problems, rebootBlockers []string
 	task                     TaskState
+
+	startsNothing, startsNoContainer bool
 }
 
 func newCluster(t *testing.T) *cluster {
@@ -122,11 +124,17 @@ func (c *cluster) perform(m *machine, a *Action) {
 	i := slices.IndexFunc(c.guests, func(g *Guest) bool { return g.VMID == a.Guest.VMID })
 	switch a.Verb {
 	case Migrate, Balance:
-		c.guests[i].Node = a.Target
+		if c.guests[i].Node = a.Target; a.Guest.Kind == layout.LXC && c.nodes[a.Target].startsNoContainer {
+			c.guests[i].State = Stopped
+		}
 	case ShutDown:
 		c.guests[i].State = Stopped
 	case Start:
-		c.guests[i].State = Running
+		if c.nodes[a.Guest.Node].startsNothing {
+			m.task.Error = "no memory"
+		} else {
+			c.guests[i].State = Running
+		}
 	case Upgrade:
 		m.needsReboot = slices.Contains(m.packages, "linux-image-amd64") || slices.Contains(m.packages, "dbus")
 		m.packages = nil

@@ -68,7 +68,7 @@ func Blockers(moves []Move) (reasons []string) {
 
 func (p *planner) isDownForRestart(g Guest) bool {
 	m := p.record.Guest(g.VMID)
-	return g.restartsToMove() && m != nil && m.Stopped
+	return g.isRestartedByMove() && m != nil && m.Stopped
 }
 
 func (p *planner) moveOf(g Guest, places *placement) Move {
@@ -191,7 +191,7 @@ func (p *planner) forgetLostGuests() Decision {
 // startRestarted starts a guest that was shut down to migrate, and has arrived.
 func (p *planner) startRestarted() Decision {
 	for _, m := range p.record.Guests {
-		if g, _ := p.guest(m); m.Stopped && g.Node != p.Node && g.restartsToMove() {
+		if g, _ := p.guest(m); m.Stopped && g.Node != p.Node && g.isRestartedByMove() {
 			return p.start(g)
 		}
 	}
@@ -243,11 +243,41 @@ func (p *planner) sendAway() Decision {
 			p.entryOf(g).Stopped = true
 			return p.actOn(g, ShutDown, "")
 		default:
-			p.entryOf(g)
-			return p.actOn(g, Migrate, m.Target)
+			return p.migrate(g, m.Target)
 		}
 	}
 	return waitFor(waiting...)
+}
+
+// migrate notes that a running container is down for a while, because its migration succeeds even if it does not start again.
+func (p *planner) migrate(g Guest, target string) Decision {
+	if m := p.entryOf(g); g.Kind == layout.LXC && g.State == Running {
+		m.Stopped = true
+	}
+	return p.actOn(g, Migrate, target)
+}
+
+// maxRescues allows for a migration back and a start.
+const maxRescues = 2
+
+// rescue is the only work after a failure: a guest that is down for its move is started again, on the
+// drained node if it came from there.
+func (p *planner) rescue() Decision {
+	for i := range p.record.Guests {
+		m := &p.record.Guests[i]
+		g, exists := p.guest(*m)
+		if !exists || !p.isDownForRestart(g) || g.State == Running || m.Rescues >= maxRescues {
+			continue
+		}
+		if reason := busyReason(g); reason != "" {
+			return waitFor(reason)
+		}
+		if m.Rescues++; p.record.Draining && g.Node != p.Node {
+			return p.actOn(g, Migrate, p.Node)
+		}
+		return p.actOn(g, Start, "")
+	}
+	return Decision{}
 }
 
 // entryOf returns the guest's entry in the record, and adds one if there is none.
@@ -290,7 +320,7 @@ func (p *planner) returnGuest(m maintenance.Moved) Decision {
 		p.entryOf(g).Stopped = true
 		return p.actOn(g, ShutDown, "")
 	}
-	return p.actOn(g, Migrate, p.Node)
+	return p.migrate(g, p.Node)
 }
 
 // IsDrained reports whether no guest remains that has to leave the node, or to be started on another.

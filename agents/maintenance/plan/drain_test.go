@@ -1,8 +1,13 @@
 package plan
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 	"time"
+
+	"etcpve/cfs/format/maintenance"
+	"etcpve/cfs/layout"
 )
 
 func TestGuestsLeaveByTheirPolicyAndReturn(t *testing.T) {
@@ -44,7 +49,7 @@ func TestAllBlockersAreListedBeforeAGuestMoves(t *testing.T) {
 	c.expect()
 	c.expectWaiting("n1", "VM 102: it uses local devices: hostpci0", "VM 103: it is locked (backup)", "VM 104: its state is unknown",
 		"VM 105: no node can take it: n2 has only 8 CPUs, n3 is shutting down", "VM 106: it runs, and its policy is block",
-		"VM 107: no node can take it: n2 lacks one of its storages or is excluded by an HA rule, n3 is shutting down")
+		"VM 107: no node can take it: n2 lacks one of its storages, n3 is shutting down")
 }
 
 func TestRoomIsCountedForAllGuestsTogether(t *testing.T) {
@@ -57,6 +62,19 @@ func TestRoomIsCountedForAllGuestsTogether(t *testing.T) {
 	c.file = "drain: n1\n"
 	c.expect()
 	c.expectWaiting("n1", "VM 103: no node can take it: n2 has only 1024 of 5120 MiB free, n3 has only 1024 of 5120 MiB free")
+}
+
+func TestOnlyAHealthyNodeIsATarget(t *testing.T) {
+	c := newCluster(t)
+	c.join("n4")
+	c.vm(101, "n1", 1).Nodes = []string{"n2", "n3", "n4"}
+	c.nodes["n2"].Unavailable = "is shutting down"
+	c.records["n3"] = maintenance.Record{Update: &maintenance.Progress{Step: Upgrading}}
+	c.file = "drain: n1\n\ndrain: n4\n"
+	want := []string{"VM 101: no node can take it: n2 is shutting down, n3 is being updated, n4 is drained"}
+	if got := Blockers(Moves(c.look("n1"))); !slices.Equal(got, want) {
+		t.Errorf("got the blockers %q, want %q", got, want)
+	}
 }
 
 func TestAReplicaDecidesTheTarget(t *testing.T) {
@@ -115,11 +133,51 @@ func TestAFailedDrainStopsUntilTheRequestChanges(t *testing.T) {
 	c.failing["migrate VM 101 to n2"] = TaskState{HasEnded: true, Error: "no space left"}
 	policy := "policy: a\n\ton-drain restart\n\n"
 	c.file = policy + "drain: n1\n"
-	c.expect("n1: shut down VM 101", "n1: migrate VM 101 to n2")
+	c.expect("n1: shut down VM 101", "n1: migrate VM 101 to n2", "n1: start VM 101")
 	c.expectFailure("n1", "migrate VM 101 to n2: no space left")
 	c.file = policy
-	c.expect("n1: start VM 101")
+	c.expect()
 	c.expectIdle()
+}
+
+func TestAGuestThatDoesNotStartElsewhereRunsOnItsNodeAgain(t *testing.T) {
+	for kind, want := range map[layout.Kind][]string{
+		layout.QEMU: {"n1: shut down VM 101", "n1: migrate VM 101 to n2", "n1: start VM 101", "n1: migrate VM 101 to n1", "n1: start VM 101"},
+		layout.LXC:  {"n1: migrate CT 101 to n2", "n1: start CT 101", "n1: migrate CT 101 to n1", "n1: start CT 101"},
+	} {
+		c := newCluster(t)
+		g := c.vm(101, "n1", 1)
+		g.Kind, c.nodes["n2"].startsNoContainer = kind, true
+		c.failing[fmt.Sprint("start ", g)] = TaskState{HasEnded: true, Error: "hook script failed"}
+		c.file = "drain: n1\n\npolicy: a\n\ton-drain restart\n"
+		c.expect(want...)
+		if c.expectFailure("n1", "hook script failed"); g.State != Running {
+			t.Errorf("%s does not run", g)
+		}
+	}
+}
+
+func TestARescueIsNotRepeatedForEver(t *testing.T) {
+	c := newCluster(t)
+	c.vm(101, "n1", 1)
+	c.failing["migrate VM 101 to n2"] = TaskState{HasEnded: true, Error: "no space left"}
+	c.nodes["n1"].startsNothing = true
+	c.file = "drain: n1\n\npolicy: a\n\ton-drain restart\n"
+	c.expect("n1: shut down VM 101", "n1: migrate VM 101 to n2", "n1: start VM 101", "n1: start VM 101")
+	c.expectFailure("n1", "no space left; then start VM 101: no memory")
+}
+
+func TestATargetHasTheGuestsBridges(t *testing.T) {
+	c := newCluster(t)
+	c.vm(101, "n1", 1).Bridges = []string{"vmbr0", "vmbr1"}
+	for _, m := range c.nodes {
+		m.Bridges, m.ListsBridges = []string{"vmbr0"}, true
+	}
+	c.file = "drain: n1\n"
+	c.expect()
+	c.expectWaiting("n1", "VM 101: no node can take it: n2 has no bridge vmbr1, n3 has no bridge vmbr1")
+	c.nodes["n3"].ListsBridges = false
+	c.expect("n1: migrate VM 101 to n3")
 }
 
 func TestAMisspeltKeyStartsNothing(t *testing.T) {

@@ -42,6 +42,9 @@ type Node struct {
 	CPUs         int
 	BusyCPUs     float64
 	Memory, Free int64 // bytes
+
+	Bridges      []string
+	ListsBridges bool // if not, it may have any
 }
 
 // A State says whether a guest runs.
@@ -68,8 +71,10 @@ type Guest struct {
 	ShutdownTimeout time.Duration // after which it is killed, as at a reboot
 
 	CPUs       int
-	Memory     int64    // bytes that it takes on a node
-	Nodes      []string // that have its storages, and that HA's rules allow
+	Memory     int64             // bytes that it takes on a node
+	Nodes      []string          // that have its storages
+	Excluded   map[string]string // why HA's rules keep it from a node
+	Bridges    []string
 	Copies     []string // nodes with a replica
 	LocalDisks bool
 
@@ -83,6 +88,11 @@ func (g Guest) String() string { return fmt.Sprint(guestkit.Noun(g.Kind), " ", g
 // restartsToMove reports whether the guest is shut down before it migrates. The migration of a container does that itself.
 func (g Guest) restartsToMove() bool {
 	return g.OnDrain == maintenance.Restart && g.Kind == layout.QEMU && !g.Managed
+}
+
+// isRestartedByMove reports whether the drain has to see to it that the guest runs again after a migration.
+func (g Guest) isRestartedByMove() bool {
+	return g.restartsToMove() || g.Kind == layout.LXC && !g.Managed && g.OnDrain != maintenance.Shutdown
 }
 
 // HA is the state of high availability.

@@ -88,6 +88,7 @@ func (p *placement) choose(g Guest, isToRun bool) (node, reason string) {
 // refusal says why a node cannot take a guest, or "".
 func (p *placement) refusal(g Guest, name string, isToRun bool) string {
 	n, r := p.nodes[name], p.Records[name]
+	missing := slices.IndexFunc(g.Bridges, func(bridge string) bool { return !slices.Contains(n.Bridges, bridge) })
 	switch {
 	case n.Unavailable != "":
 		return n.Unavailable
@@ -96,7 +97,11 @@ func (p *placement) refusal(g Guest, name string, isToRun bool) string {
 	case r.Update != nil:
 		return "is being updated"
 	case !slices.Contains(g.Nodes, name):
-		return "lacks one of its storages or is excluded by an HA rule"
+		return "lacks one of its storages"
+	case g.Excluded[name] != "":
+		return g.Excluded[name]
+	case n.ListsBridges && missing >= 0:
+		return "has no bridge " + g.Bridges[missing]
 	case isToRun && !g.restartsToMove() && slices.Contains(g.OfflineOnly, name):
 		return "has no replicated copy that can take its snapshots"
 	case isToRun && g.CPUs > n.CPUs:

@@ -30,6 +30,8 @@ func Next(d Desired, o Observed) Decision {
 	case r.Failure != "" && r.FailedRequest != p.Request():
 		Resume(r, o.Now)
 		return p.act(Note, "try again, because the request has changed")
+	case r.Failure != "" && o.Quorate:
+		return p.rescue()
 	case r.Failure != "" || len(d.Problems) > 0:
 		return Decision{} // the status has them as errors
 	case !o.Quorate:
@@ -55,6 +57,9 @@ func firstOpen(stages ...func() Decision) Decision {
 // Resume clears a failure, so that the step is tried again.
 func Resume(r *maintenance.Record, now time.Time) {
 	r.Failure, r.FailedRequest = "", ""
+	for i := range r.Guests {
+		r.Guests[i].Rescues = 0
+	}
 	noteProgress(r, now)
 }
 
@@ -90,7 +95,7 @@ func (p *planner) actOn(g Guest, verb Verb, target string) Decision {
 }
 
 func (p *planner) fail(format string, args ...any) Decision {
-	p.record.Failure, p.record.FailedRequest = fmt.Sprintf(format, args...), p.Request()
+	p.record.Fail(fmt.Sprintf(format, args...), p.Request())
 	return p.act(Note, "stop: %s", p.record.Failure)
 }
 

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"etcpve/cfs/format/maintenance"
 )
 
 const (
@@ -27,8 +29,7 @@ func newUpdate(t *testing.T, file string, packages ...string) *cluster {
 	return c
 }
 
-// Guests return after each node, so that visitors never fill a guest's own node. They go to a node that
-// is upgraded if there is one, even if another has more room, and stopped ones stay.
+// Stopped guests stay where they are.
 func TestNodesAreUpdatedOneAfterTheOther(t *testing.T) {
 	c := newUpdate(t, "update: a\n", kernel)
 	c.vm(102, "n1", 1).State = Stopped
@@ -45,6 +46,29 @@ func TestNodesAreUpdatedOneAfterTheOther(t *testing.T) {
 	c.expect("n4"+refresh, "n4"+upgrade, "n3"+refresh, "n3"+upgrade)
 	c.file = "update: a\n" // an old copy of the file
 	c.expect()
+}
+
+// n3 is full. If the guest of n2 went to n1 before that has its own back, neither could return.
+func TestGuestsReturnBeforeTheNextNodeIsDrained(t *testing.T) {
+	c := newUpdate(t, "update: a\n\tnodes n1,n2\n", "qemu-system-x86")
+	c.guests[0].Memory = 10 * gib
+	c.vm(201, "n2", 5)
+	c.vm(301, "n3", 16)
+	c.expect("n1"+refresh, leaves, "n1"+upgrade, returns,
+		"n2"+refresh, "n2: migrate VM 201 to n1", "n2"+upgrade, "n2: migrate VM 201 to n2")
+	c.expectIdle()
+}
+
+func TestAnUpgradedTargetComesBeforeAnEmptyOne(t *testing.T) {
+	c := newUpdate(t, "update: a\n\tnodes n3,n1,n2\n", "qemu-system-x86")
+	c.vm(301, "n3", 8)
+	if target := Moves(c.look("n1"))[0].Target; target != "n2" {
+		t.Fatalf("before any upgrade the target is %s, want the empty n2", target)
+	}
+	c.records["n3"] = maintenance.Record{Updated: []string{"a"}}
+	if target := Moves(c.look("n1"))[0].Target; target != "n3" {
+		t.Errorf("the target is %s, want the upgraded n3", target)
+	}
 }
 
 func TestANodeIsDrainedOnlyIfNeeded(t *testing.T) {

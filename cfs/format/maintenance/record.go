@@ -41,6 +41,7 @@ type Moved struct {
 	Visitor bool   `json:"visitor,omitempty"` // it came from another drained node, and returns there
 	Stopped bool   `json:"stopped,omitempty"` // the drain has shut it down, and has to start it
 	Arrived int64  `json:"arrived,omitempty"` // on another node
+	Rescues int    `json:"rescues,omitempty"` // steps taken since a failure to get it running again
 }
 
 // A Task is a step that has been handed to a task.
@@ -110,6 +111,14 @@ func (r Record) Clone() Record {
 		r.Update = new(*r.Update)
 	}
 	return r
+}
+
+// Fail notes a failure, after any that is there.
+func (r *Record) Fail(text, request string) {
+	if r.Failure != "" {
+		text = r.Failure + "; then " + text
+	}
+	r.Failure, r.FailedRequest = text, request
 }
 
 // Guest returns the entry of a guest, or nil.
