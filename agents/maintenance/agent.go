@@ -183,7 +183,7 @@ func drainState(d Desired, o plan.Observed) string {
 	return notDrained
 }
 
-// reportUpdate also speaks for the node whose turn it is, if that has been away for too long.
+// reportUpdate also speaks for the node whose turn it is, if that is offline.
 func reportUpdate(report *reconcile.Report, d Desired, o plan.Observed) {
 	state, turn := updateState(d, d.Node), d.Turn()
 	report.Lines = append(report.Lines, reconcile.Line{Key: "update", Value: state})
@@ -194,7 +194,11 @@ func reportUpdate(report *reconcile.Report, d Desired, o plan.Observed) {
 		}
 		report.Pending = append(report.Pending, reconcile.Pending{Key: maintenance.UpdateType, Reason: reason})
 	}
-	if u := d.Records[turn].Update; u != nil && !o.Nodes[turn].Online && o.Now.Sub(time.Unix(u.Since, 0)) > d.Timeout() {
+	switch u := d.Records[turn].Update; {
+	case turn == "" || o.Nodes[turn].Online:
+	case u == nil && !d.Update.Paused && o.Quorate:
+		report.Errors = append(report.Errors, fmt.Sprintf("the update cannot go on, because node %s comes next and is offline", turn))
+	case u != nil && o.Now.Sub(time.Unix(u.Since, 0)) > d.Timeout():
 		report.Errors = append(report.Errors, fmt.Sprintf("node %s went offline in the step %s of its update, and is not back after %d s", turn, u.Step, int(d.Timeout().Seconds())))
 	}
 }

@@ -72,15 +72,18 @@ func (a *Agent) perform(ctx context.Context, action *plan.Action) (upid string, 
 		upid, _ := answer.(string)
 		return upid, err
 	}
+	hand := func(taskType, flag string) (string, error) {
+		return task.Asking{Tree: a.Tree, Node: a.Node}.Hand(ctx, task.Request{Type: taskType, Params: map[string]string{flag: "1"}})
+	}
 	switch g := action.Guest; action.Verb {
 	case plan.EnableHA:
 		return "", hafiles.Tree{Root: a.Tree}.Queue(ctx, enableHA+a.Node)
 	case plan.Reboot:
 		return post("/nodes/"+a.Node+"/status", schema.Values{"command": "reboot"})
 	case plan.Refresh:
-		return post("/nodes/"+a.Node+"/apt/update", nil)
+		return hand("aptupdate", "complete")
 	case plan.Upgrade:
-		return task.Asking{Tree: a.Tree, Node: a.Node}.Hand(ctx, task.Request{Type: "aptupgrade", Params: map[string]string{"unattended": "1"}})
+		return hand("aptupgrade", "unattended")
 	case plan.ShutDown:
 		return post(pathOf(g.Guest)+"/status/shutdown", schema.Values{"forceStop": "1", "timeout": fmt.Sprint(int(g.ShutdownTimeout.Seconds()))})
 	case plan.Start:

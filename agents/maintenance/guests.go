@@ -96,10 +96,12 @@ func (c *cluster) readGuest(at layout.Guest) (plan.Guest, error) {
 	users, e3 := c.tree.Users()
 	services, e4 := c.tree.HA()
 	copies, e5 := replica.Read(c.tree, at.VMID)
-	if err := cmp.Or(e1, e2, e3, e4, e5); err != nil {
+	wanted, e6 := c.tree.Power(at.VMID)
+	if err := cmp.Or(e1, e2, e3, e4, e5, e6); err != nil {
 		return g, err
 	}
 	g.State, g.Lock, g.Managed = c.stateOf(at), config.Main.Get("lock"), services.Managed(resources.ID(at.Kind, at.VMID))
+	g.Crashed = g.State == plan.Stopped && wanted == string(power.Running)
 	g.OnDrain, g.Balance = c.desired.PolicyOf(at.VMID, schema.SplitList(config.Main.Get("tags")), users.VMs[int(at.VMID)])
 	g.Copies, g.Memory = slices.Sorted(maps.Keys(copies.Copies)), int64(guest.Memory(at.Kind, config.Main))<<20
 	g.ShutdownTimeout = power.DownTime(config.Main.Get("startup"))

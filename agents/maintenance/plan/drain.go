@@ -112,6 +112,8 @@ func (p *planner) moveOfStopped(g Guest, places *placement) Move {
 	switch {
 	case g.Managed || g.OnDrain == maintenance.Shutdown || g.OnDrain == maintenance.Block || p.isDrainedOnlyForUpdate():
 		reason = "it is stopped"
+	case g.Crashed:
+		reason = "it has crashed or does not start, and a move would start it"
 	case g.Lock != "":
 		reason = "it is locked (" + g.Lock + ")"
 	case g.LocalDisks && g.OnDrain == maintenance.Auto:

@@ -63,6 +63,7 @@ type Guest struct {
 	layout.Guest
 	ID      string // its identity
 	State   State
+	Crashed bool // it is stopped although its power file says running
 	Lock    string
 	Managed bool // by HA
 	OnDrain string

@@ -173,10 +173,7 @@ func (p *planner) prepareUpgrade() Decision {
 		reasons = append(reasons, Blockers(Moves(p.Desired, p.Observed))...)
 	}
 	p.record.Update.Drains = drains
-	if len(p.Packages) == 0 {
-		return p.enterUnless(reasons, Rebooting)
-	}
-	return p.enterUnless(reasons, Upgrading)
+	return p.enterUnless(reasons, Upgrading) // even without a newer package, because one may be half installed
 }
 
 func (p *planner) reboot() Decision {

@@ -76,12 +76,12 @@ func TestANodeIsDrainedOnlyIfNeeded(t *testing.T) {
 		file, packages string
 		want           []string
 	}{
-		{onlyN1, "", nil},
+		{onlyN1, "", []string{"n1" + upgrade}},
 		{onlyN1, "vim", []string{"n1" + upgrade}},
 		{onlyN1, "qemu-system-x86", []string{leaves, "n1" + upgrade, returns}},
 		{onlyN1, "dbus", []string{"n1" + upgrade, leaves, "n1" + reboot, returns}},
 		{onlyN1 + "\treboot never\n", kernel, []string{"n1" + upgrade}},
-		{onlyN1 + "\treboot always\n", "", []string{leaves, "n1" + reboot, returns}},
+		{onlyN1 + "\treboot always\n", "", []string{leaves, "n1" + upgrade, "n1" + reboot, returns}},
 	} {
 		c := newUpdate(t, test.file, strings.Fields(test.packages)...)
 		c.expect(slices.Concat([]string{"n1" + refresh}, test.want)...)

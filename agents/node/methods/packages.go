@@ -45,7 +45,11 @@ func (d domain) update(ctx context.Context, r task.Request, log *task.Log) error
 	if err != nil {
 		return err
 	}
-	out, err := d.Run.Run(ctx, host.Command{Argv: []string{"apt-get", "update"}, Env: way, Foreign: true})
+	argv := []string{"apt-get", "update"}
+	if r.Params["complete"] == "1" { // otherwise a repository that cannot be reached is only a warning
+		argv = append(argv, "--error-on=any")
+	}
+	out, err := d.Run.Run(ctx, host.Command{Argv: argv, Env: way, Foreign: true})
 	log.Printf("%s", strings.TrimSpace(string(out)))
 	if err != nil || r.Params["notify"] != "1" {
 		return err

@@ -72,7 +72,7 @@ func nodeTypes() []Type {
 		{Name: "reloadnetworkall", Text: "Apply the saved SDN configuration, and wait until all nodes have reported.", Extra: schema.Keys{
 			"version": schema.Integer().Min(1).Help("Only wait for this version of the applied configuration."),
 		}},
-		{Name: "aptupdate", Text: "Update the package index.", Keys: schema.Keys{
+		{Name: "aptupdate", Text: "Update the package index.", Extra: internal("complete"), Keys: schema.Keys{
 			"notify": schema.Bool().Else(0).Help("Send a notification if package updates are available."),
 			"quiet":  schema.Bool().Else(0).Help("Accepted for compatibility; has no effect."),
 		}},
