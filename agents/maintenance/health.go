@@ -53,13 +53,14 @@ func (c *cluster) inactiveStorages() (reasons []string, err error) {
 	return reasons, err
 }
 
-// errorsOfCluster returns the entries of the list of problems that are errors. The operator overrules
-// one with a silence. What the node's own drain silences still counts.
+// errorsOfCluster returns the entries of the list of problems that are errors, or say that a node lists none.
+// The operator overrules an error with a silence. What the node's own drain silences still counts.
 func (c *cluster) errorsOfCluster() (texts []string, err error) {
 	all, err := problem.Read(c.options.Tree)
 	for _, p := range all {
 		counts := p.Silenced == "" || p.Silenced == problem.Maintenance && p.Node == c.desired.Node
-		if counts && p.Severity == problem.Error && p.Object != maintenance.File {
+		hidesErrors := p.Condition == problem.NotChecked && p.Object == "node" && p.Severity == problem.Warning
+		if hidesErrors || counts && p.Severity == problem.Error && p.Object != maintenance.File {
 			texts = append(texts, p.Text)
 		}
 	}

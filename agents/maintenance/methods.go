@@ -182,7 +182,9 @@ func (o Options) startUpdate(ctx context.Context, c *method.Call) error {
 	if err != nil {
 		return err
 	}
-	if turn := d.Turn(); turn != "" {
+	if turn := d.Turn(); turn != "" && d.Update == nil {
+		return fmt.Errorf("node %s has not ended the aborted update yet; if it is offline, bring it back or remove it with 'pvecm delnode'", turn)
+	} else if turn != "" {
 		return fmt.Errorf("an update is under way on node %s; see 'pvenode update status'", turn)
 	}
 	nodes := schema.SplitList(c.Values["nodes"])

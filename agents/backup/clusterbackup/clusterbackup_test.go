@@ -183,3 +183,19 @@ func TestTheTreeComesFromTheClustersNewestBackup(t *testing.T) {
 		t.Errorf("the time of another cluster's backup: got %s, want an error", choice.Tree)
 	}
 }
+
+func TestARestoredUpdateIsPaused(t *testing.T) {
+	n := Node{Tree: t.TempDir()}
+	path := filepath.Join(n.Tree, "maintenance.cfg")
+	if err := n.pauseUpdate(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(path); err == nil {
+		t.Error("a tree without maintenance.cfg has got one")
+	}
+	e1, e2 := os.WriteFile(path, []byte("update: a\n\treboot always\n"), 0o640), n.pauseUpdate(t.Context())
+	got, e3 := os.ReadFile(path)
+	if err := errors.Join(e1, e2, e3); err != nil || !strings.Contains(string(got), "\tpause 1\n") {
+		t.Errorf("got %q, %v; want a pause", got, err)
+	}
+}

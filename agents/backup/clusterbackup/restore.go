@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/datastore/blob"
 	"etcpve/cfs/format/corosync"
+	"etcpve/cfs/format/maintenance"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout/draft"
 	"etcpve/cfs/layout/treefile"
@@ -89,10 +90,27 @@ func (n Node) RestoreTree(ctx context.Context, id string, u Unpacked, links []st
 	if _, err := n.Runner.Run(ctx, host.Command{Argv: []string{"pvecm", "restore", filepath.Join(u.Dir, treeFile), "--replace"}}); err != nil {
 		return errors.Join(err, os.RemoveAll(u.Dir)) // it has the cluster's secrets
 	}
-	if err := errors.Join(n.redefineStorage(ctx, current.config, current.key, secrets), n.recreateCluster(ctx, links), n.updateCertificate(ctx)); err != nil {
+	if err := errors.Join(n.pauseUpdate(ctx), n.redefineStorage(ctx, current.config, current.key, secrets), n.recreateCluster(ctx, links), n.updateCertificate(ctx)); err != nil {
 		return fmt.Errorf("the configuration was restored, but: %w", err)
 	}
 	return nil
+}
+
+// pauseUpdate keeps the new machine from going on with a rolling update during which the backup was made.
+func (n Node) pauseUpdate(ctx context.Context) error {
+	path := filepath.Join(n.Tree, maintenance.File)
+	if _, err := treefile.ReadFile(path); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return draft.Edit(ctx, path, 0o640, func(text string) (string, error) {
+		update := maintenance.Parse(text).Update
+		if update == nil {
+			return text, nil
+		}
+		file := section.ParseDocument(text, "")
+		err := file.Set(update.Name, "pause", "1")
+		return file.String(), err
+	})
 }
 
 // readSecrets returns the content of a storage's private files by their paths.

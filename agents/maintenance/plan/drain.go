@@ -309,7 +309,7 @@ func (p *planner) bringBack() Decision {
 
 func (p *planner) returnGuest(m maintenance.Moved) Decision {
 	g, _ := p.guest(m)
-	isBack := g.Node == p.Node || m.Visitor
+	home, isBack := p.Nodes[p.Node], g.Node == p.Node || m.Visitor
 	switch reason := busyReason(g); {
 	case isBack && m.Stopped:
 		return p.start(g)
@@ -318,6 +318,8 @@ func (p *planner) returnGuest(m maintenance.Moved) Decision {
 		return p.act(Note, "note that %s is back", g)
 	case reason != "":
 		return waitFor(reason)
+	case g.State == Running && home.Memory > 0 && g.Memory > home.Free:
+		return waitFor(fmt.Sprintf("%s: it cannot return, because %s %s", g, p.Node, home.lackOfMemory(g)))
 	case g.restartsToMove() && g.State == Running:
 		p.entryOf(g).Stopped = true
 		return p.actOn(g, ShutDown, "")

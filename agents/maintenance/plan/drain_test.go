@@ -64,6 +64,19 @@ func TestRoomIsCountedForAllGuestsTogether(t *testing.T) {
 	c.expectWaiting("n1", "VM 103: no node can take it: n2 has only 1024 of 5120 MiB free, n3 has only 1024 of 5120 MiB free")
 }
 
+func TestAGuestReturnsOnlyIfItsNodeHasRoom(t *testing.T) {
+	c := newCluster(t)
+	c.vm(101, "n1", 8)
+	c.file = "drain: n1\n"
+	c.expect("n1: migrate VM 101 to n2")
+	c.file = ""
+	visitor := c.vm(102, "n1", 10)
+	c.expect()
+	c.expectWaiting("n1", "VM 101: it cannot return, because n1 has only 6144 of 8192 MiB free")
+	visitor.State = Stopped
+	c.expect("n1: migrate VM 101 to n1")
+}
+
 func TestOnlyAHealthyNodeIsATarget(t *testing.T) {
 	c := newCluster(t)
 	c.join("n4")

@@ -107,9 +107,13 @@ func (p *placement) refusal(g Guest, name string, isToRun bool) string {
 	case isToRun && g.CPUs > n.CPUs:
 		return fmt.Sprintf("has only %d CPUs", n.CPUs)
 	case isToRun && g.Memory > n.Free:
-		return fmt.Sprintf("has only %d of %d MiB free", max(n.Free, 0)>>20, g.Memory>>20)
+		return n.lackOfMemory(g)
 	}
 	return ""
+}
+
+func (n Node) lackOfMemory(g Guest) string {
+	return fmt.Sprintf("has only %d of %d MiB free", max(n.Free, 0)>>20, g.Memory>>20)
 }
 
 // ChooseNode returns the best node for a guest that is on none yet, or why there is none.
