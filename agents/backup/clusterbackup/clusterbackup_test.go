@@ -185,7 +185,7 @@ func TestTheTreeComesFromTheClustersNewestBackup(t *testing.T) {
 }
 
 func TestARestoredUpdateIsPaused(t *testing.T) {
-	n := Node{Tree: t.TempDir()}
+	n := Node{Catalog: storage.Catalog{Tree: t.TempDir()}}
 	path := filepath.Join(n.Tree, "maintenance.cfg")
 	if err := n.pauseUpdate(t.Context()); err != nil {
 		t.Fatal(err)

@@ -90,8 +90,8 @@ func (b *Boot) Leave(ctx context.Context, runs Look) (err error) {
 		return err
 	}
 	var off []byte
-	if len(steps) == 0 && b.bootDone() { // high availability may take long for its guests
-		return statefile.Write(b.leavers(), nil, 0o600)
+	if len(steps) == 0 { // the file is needed all the same, because high availability may take long for its guests
+		return errors.Join(os.MkdirAll(filepath.Dir(b.File), 0o700), statefile.Write(b.leavers(), nil, 0o600))
 	}
 	for len(steps) > 0 {
 		first := slices.IndexFunc(steps, func(s Step) bool { return s.Startup.rank() == steps[len(steps)-1].Startup.rank() })
