@@ -127,12 +127,13 @@ func (c *cluster) stateOf(at layout.Guest) plan.State {
 	node := guestview.Node{Tree: c.options.Tree, Name: at.Node, Kind: at.Kind}
 	status, report := node.Reported(at.VMID)
 	wanted, err := c.tree.Power(at.VMID)
+	isDown := status == string(power.Stopped) || status == "crashed"
 	switch {
 	case err != nil || status == guestview.Unknown || report.State == reconcile.Unknown:
 		return plan.Unknown
-	case status == string(power.Stopped) && node.RunsOn(at.VMID) != "":
+	case isDown && node.RunsOn(at.VMID) != "":
 		return plan.Unknown
-	case status == string(power.Stopped):
+	case isDown:
 		return plan.Stopped
 	case wanted == string(power.Stopped):
 		return plan.Stopping
