@@ -44,7 +44,9 @@ func Parse(content string) Samples {
 			if vmid, ok := layout.ParseVMID(name); ok {
 				g := Guest{VMID: vmid}
 				take(words[1:], g.places())
-				s.Guests[vmid] = g
+				if !g.Time.Before(s.Guests[vmid].Time) { // for some minutes, a node that it has left still has a line
+					s.Guests[vmid] = g
+				}
 			}
 		case StorageForm:
 			st := Storage{}

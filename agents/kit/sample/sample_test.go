@@ -77,3 +77,12 @@ func FuzzRows(f *testing.F) {
 		}
 	})
 }
+
+func TestTheNewestSampleOfAGuestThatHasMovedCounts(t *testing.T) {
+	old, moved := Guest{VMID: 100, Status: "running", Time: time.Unix(1000, 0)}.Line(), Guest{VMID: 100, Status: "stopped", Time: time.Unix(1010, 0)}.Line()
+	for _, content := range []string{old + moved, moved + old} {
+		if got := Parse(content).Guests[100].Status; got != "stopped" {
+			t.Errorf("got %q from\n%s", got, content)
+		}
+	}
+}
