@@ -117,3 +117,21 @@ func TestDamageIsHealed(t *testing.T) {
 		}
 	}
 }
+
+func TestABackupReplacesALostChunkOfItsBase(t *testing.T) {
+	s := create(t)
+	disk := datastoretest.Random(1, 2*index.ChunkSize)
+	backup(t, s, snapshot, disk)
+	if err := os.Remove(s.chunk(digest(disk[:index.ChunkSize]))); err != nil {
+		t.Fatal(err)
+	}
+	next := snapshot
+	next.Time = next.Time.Add(time.Hour)
+	backup(t, s, next, disk)
+	if all, err := s.Snapshots(t.Context(), "", ""); err != nil || len(all) != 2 || all[0].Verified != datastore.Failed {
+		t.Errorf("got %+v and %v, want the first backup marked as damaged", all, err)
+	}
+	if sound, err := s.Proof(t.Logf).Snapshot(t.Context(), next, "UPID:x"); err != nil || !sound {
+		t.Errorf("the new backup is damaged: %v", err)
+	}
+}

@@ -120,6 +120,21 @@ func (s Store) Has(_ context.Context, digest datastore.Digest, encrypted bool) (
 	return true, touch(s.chunk(digest))
 }
 
+// lookupsAtOnce hides the round trips of a network file system.
+const lookupsAtOnce = 16
+
+// confirmChunks fails with fs.ErrNotExist if the file of a chunk is missing or empty. It reads none.
+func (s Store) confirmChunks(ctx context.Context, i *index.Index) error {
+	var seen index.Known
+	return backend.ForNewChunks(ctx, i, &seen, lookupsAtOnce, func(_ context.Context, digest datastore.Digest) error {
+		info, err := os.Stat(s.chunk(digest))
+		if err == nil && info.Size() == 0 {
+			err = fmt.Errorf("chunk %s is empty: %w", digest, fs.ErrNotExist)
+		}
+		return err
+	})
+}
+
 // PutChunk stores a chunk that a finished snapshot has lost.
 func (s Store) PutChunk(_ context.Context, digest datastore.Digest, encoded []byte) error {
 	return s.insert(digest, encoded)

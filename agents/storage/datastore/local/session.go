@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -26,6 +27,9 @@ type session struct {
 	manifest []byte     // kept back until the end
 	indexes  indexFiles // of the last snapshot
 	ended    bool
+
+	baseName  datastore.Snapshot // the last snapshot
+	confirmed sync.Map           // the names of its indexes whose chunks are all there
 }
 
 // Begin makes a snapshot, and removes what was left in its group by a crash.
@@ -61,6 +65,8 @@ func (w *session) begin(n datastore.Snapshot) error {
 		return err
 	}
 	if last != "" {
+		w.baseName = n
+		w.baseName.Time, _ = time.Parse(time.RFC3339, last) // clean has parsed it
 		if err := w.base(filepath.Join(group, last)); err != nil {
 			return err
 		}
@@ -144,12 +150,24 @@ func (w *session) Previous(_ context.Context, name string) ([]byte, error) {
 	return readFile(w.previous, name)
 }
 
-// PreviousIndex returns an index of the last snapshot.
-func (w *session) PreviousIndex(_ context.Context, name string) (*index.Index, error) {
+// PreviousIndex returns an index of the last snapshot. If one of its chunks is gone, that snapshot is marked
+// as damaged, and the index counts as missing: the new backup then stores all data that the datastore lacks.
+func (w *session) PreviousIndex(ctx context.Context, name string) (*index.Index, error) {
 	if w.previous == "" {
 		return nil, fs.ErrNotExist
 	}
-	return w.indexes.open(w.previous, name)
+	i, err := w.indexes.open(w.previous, name)
+	if _, isConfirmed := w.confirmed.Load(name); err != nil || isConfirmed {
+		return i, err
+	}
+	if err = w.store.confirmChunks(ctx, i); datastore.Lost(err) {
+		err = errors.Join(err, w.store.amend(ctx, w.baseName, "verify_state", manifest.Result{UPID: manifest.ServerUPID(""), State: datastore.Failed}))
+	}
+	if err != nil {
+		return nil, err
+	}
+	w.confirmed.Store(name, true)
+	return i, nil
 }
 
 // Blob stores a small file. The manifest comes last, whenever it is given.

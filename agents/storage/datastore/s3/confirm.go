@@ -42,7 +42,7 @@ func (s *Store) confirmChunks(ctx context.Context, indexes []*index.Index) error
 		}
 	}
 	for _, i := range indexes {
-		err := forNewChunks(ctx, i, &seen, func(ctx context.Context, digest blob.Digest) error {
+		err := backend.ForNewChunks(ctx, i, &seen, workers, func(ctx context.Context, digest blob.Digest) error {
 			has, err := s.Has(ctx, digest, false)
 			if err == nil && !has {
 				err = fmt.Errorf("chunk %s: %w", digest, fs.ErrNotExist)
@@ -80,23 +80,6 @@ func (s *Store) listWanted(ctx context.Context, prefix string, wanted, seen *ind
 	})
 	if errors.Is(err, errTooSparse) {
 		return nil
-	}
-	return err
-}
-
-// forNewChunks adds the chunks of an index to a set, and calls do for those that it did not have, several at a time.
-func forNewChunks(ctx context.Context, i *index.Index, set *index.Known, do func(context.Context, blob.Digest) error) error {
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(workers)
-	err := i.Each(func(c index.Chunk) error {
-		isNew, err := set.Add(c.Digest, c.Size())
-		if isNew {
-			group.Go(func() error { return do(ctx, c.Digest) })
-		}
-		return errors.Join(err, ctx.Err())
-	})
-	if failed := group.Wait(); failed != nil {
-		return failed
 	}
 	return err
 }

@@ -321,7 +321,7 @@ func (w *session) lockChunks(ctx context.Context, i *index.Index) error {
 	if w.lock.Mode == "" {
 		return nil
 	}
-	return forNewChunks(ctx, i, &w.locked, func(ctx context.Context, digest datastore.Digest) error {
+	return backend.ForNewChunks(ctx, i, &w.locked, workers, func(ctx context.Context, digest datastore.Digest) error {
 		return w.store.bucket.extendLock(ctx, backend.ChunkPath(digest), w.lock)
 	})
 }
