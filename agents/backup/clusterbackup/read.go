@@ -192,7 +192,7 @@ func (t target) copyFiles(ctx context.Context, b Backup, dir string, names ...st
 	for _, name := range names {
 		from, err := r.Open(ctx, name)
 		if err != nil {
-			return fmt.Errorf("%s: %w", b.Snapshot, err)
+			return fmt.Errorf("%s: %w; --time chooses another backup", b.Snapshot, err)
 		}
 		to, err := os.OpenFile(filepath.Join(dir, name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 		if err != nil {

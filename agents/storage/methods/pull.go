@@ -103,7 +103,7 @@ func keyCheck(storageType, own string, warn func(format string, args ...any)) fu
 		switch isBucket := storageType == "s3"; {
 		case fingerprint == own:
 		case fingerprint == "" && isBucket:
-			return errors.New("the backup is not encrypted, and a copy would not be either; give the source storage an encryption-key")
+			return errors.New("the backup is not encrypted, and a copy would not be either; only backups that are made once the source storage has an encryption-key can be copied")
 		case isBucket:
 			return fmt.Errorf("%s; give both storages the same encryption-key", otherKey(fingerprint, own))
 		case fingerprint != "":

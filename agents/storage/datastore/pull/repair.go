@@ -14,7 +14,7 @@ import (
 	"etcpve/agents/storage/datastore/manifest"
 )
 
-var errStillDamaged = errors.New("the copy is still damaged after its chunks were fetched again; remove it")
+var errStillDamaged = errors.New("the copy is still damaged after its chunks were fetched again; remove it, but keep the original, because a pull copies only backups newer than the newest copy")
 
 // repairAll repairs the copies that have failed a verification, if the source still has their originals.
 func repairAll(ctx context.Context, from, to datastore.Store, originals, copies []datastore.Info, o Options, total *Count) (err error) {
