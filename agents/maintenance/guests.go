@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/replica"
 	guestview "etcpve/agents/guest/view"
+	"etcpve/agents/ha"
 	hafiles "etcpve/agents/ha/files"
 	"etcpve/agents/ha/rules"
 	"etcpve/agents/kit/inventory"
@@ -36,6 +37,9 @@ func (c *cluster) readGuests(ctx context.Context) error {
 	_, sound := rules.Check(parsed, slices.Sorted(maps.Keys(c.Nodes)))
 	constraints := rules.Derive(sound)
 	for _, at := range all {
+		if c.isArriving(at) {
+			c.HA.Arriving = append(c.HA.Arriving, fmt.Sprint(plan.Guest{Guest: at}, ": HA has not started it on another node yet"))
+		}
 		if at.Node != c.desired.Node && c.desired.Records[c.desired.Node].Guest(at.VMID) == nil {
 			continue
 		}
@@ -55,6 +59,15 @@ func (c *cluster) readGuests(ctx context.Context) error {
 		c.Guests = append(c.Guests, g)
 	}
 	return nil
+}
+
+// isArriving reports whether HA has taken a guest from the node, and wants it to run, but it does not.
+func (c *cluster) isArriving(at layout.Guest) bool {
+	s, isManaged := c.manager.Services[resources.ID(at.Kind, at.VMID)]
+	if !isManaged || s.MaintenanceNode != c.desired.Node || at.Node == c.desired.Node {
+		return false
+	}
+	return (s.State == ha.Started || s.State.Moving()) && c.stateOf(at) != plan.Running
 }
 
 // excludedByHA returns the nodes to which HA will not move a guest, each with the reason. It chooses only

@@ -53,6 +53,7 @@ type cluster struct {
 	desired Desired
 	tree    *view.View
 	samples sample.Samples
+	manager ha.ManagerStatus
 }
 
 func (o Options) readCluster(d Desired) (c *cluster, err error) {
@@ -65,7 +66,7 @@ func (o Options) readCluster(d Desired) (c *cluster, err error) {
 	if c.samples, err = sample.Read(o.Tree); err != nil {
 		return c, err
 	}
-	c.Quorate = m.Quorate || !m.Cluster
+	c.Quorate, c.manager = m.Quorate || !m.Cluster, status
 	for name := range d.Records {
 		s := c.samples.Nodes[name]
 		n := plan.Node{Online: m.Nodes[name].Online || name == m.Self, CPUs: int(s.CPUs.Number()), BusyCPUs: s.CPU.Number() * s.CPUs.Number(),

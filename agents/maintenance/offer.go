@@ -12,8 +12,7 @@ import (
 
 // The lines with which a node's agents tell the other nodes whether guests can come.
 const (
-	nodeKey        = "node"
-	shuttingDown   = "shutting down"
+	shutdownKey    = "shutdown"
 	bridgeKey      = "bridge"
 	bridgeCountKey = "bridges" // shows that the list is there, and complete
 )
@@ -21,7 +20,7 @@ const (
 // Offer returns those lines. They belong at the end of the status that Options.AgentsStatus reads.
 func Offer(isShuttingDown bool) (lines []reconcile.Line) {
 	if isShuttingDown {
-		lines = append(lines, reconcile.Line{Key: nodeKey, Value: shuttingDown})
+		lines = append(lines, reconcile.Line{Key: shutdownKey, Value: "begun"})
 	}
 	links, err := netlink.LinkList()
 	if err != nil { // the bridges are then unknown
@@ -43,7 +42,7 @@ func readOffer(status reconcile.Document, n *plan.Node) {
 	switch {
 	case status.Value("reason") != "": // pmxcfs adds one when the process has ended
 		n.Unavailable = "has no agents running"
-	case status.Value(nodeKey) == shuttingDown:
+	case status.Value(shutdownKey) != "":
 		n.Unavailable = "is shutting down"
 	}
 	n.Bridges = status.Values(bridgeKey)

@@ -235,14 +235,14 @@ func (p *planner) sendAway() Decision {
 		p.record.HAMaintenance = true
 		return p.act(EnableHA, "enable HA's maintenance mode")
 	}
-	var waiting []string
+	waiting := slices.Clone(p.HA.Arriving)
 	for _, m := range moves {
 		switch g := m.Guest; {
 		case m.Outcome == Stays:
 		case m.Outcome == ByHA:
 			waiting = append(waiting, fmt.Sprint(g, ": HA has not moved it yet"))
 		case m.Outcome == ShutsDown, g.restartsToMove() && g.State == Running:
-			p.entryOf(g).Stopped = true
+			p.noteDown(g)
 			return p.actOn(g, ShutDown, "")
 		default:
 			return p.migrate(g, m.Target)
@@ -253,17 +253,22 @@ func (p *planner) sendAway() Decision {
 
 // migrate notes that a running container is down for a while, because its migration succeeds even if it does not start again.
 func (p *planner) migrate(g Guest, target string) Decision {
-	if m := p.entryOf(g); g.Kind == layout.LXC && g.State == Running {
-		m.Stopped = true
+	if p.entryOf(g); g.Kind == layout.LXC && g.State == Running {
+		p.noteDown(g)
 	}
 	return p.actOn(g, Migrate, target)
+}
+
+// noteDown notes that the drain has to start a guest again.
+func (p *planner) noteDown(g Guest) {
+	m := p.entryOf(g)
+	m.Stopped, m.RanOn = true, g.Node
 }
 
 // maxRescues allows for a migration back and a start.
 const maxRescues = 2
 
-// rescue is the only work after a failure: a guest that is down for its move is started again, on the
-// drained node if it came from there.
+// rescue is the only work after a failure: a guest that is down for its move is started again where it last ran.
 func (p *planner) rescue() Decision {
 	for i := range p.record.Guests {
 		m := &p.record.Guests[i]
@@ -274,8 +279,8 @@ func (p *planner) rescue() Decision {
 		if reason := busyReason(g); reason != "" {
 			return waitFor(reason)
 		}
-		if m.Rescues++; p.record.Draining && g.Node != p.Node {
-			return p.actOn(g, Migrate, p.Node)
+		if m.Rescues++; p.Nodes[m.RanOn].Online && g.Node != m.RanOn {
+			return p.actOn(g, Migrate, m.RanOn)
 		}
 		return p.actOn(g, Start, "")
 	}
@@ -310,6 +315,7 @@ func (p *planner) bringBack() Decision {
 func (p *planner) returnGuest(m maintenance.Moved) Decision {
 	g, _ := p.guest(m)
 	home, isBack := p.Nodes[p.Node], g.Node == p.Node || m.Visitor
+	lack := home.lack(g, home.Memory > 0) // just after a boot there are no figures
 	switch reason := busyReason(g); {
 	case isBack && m.Stopped:
 		return p.start(g)
@@ -318,10 +324,12 @@ func (p *planner) returnGuest(m maintenance.Moved) Decision {
 		return p.act(Note, "note that %s is back", g)
 	case reason != "":
 		return waitFor(reason)
-	case g.State == Running && home.Memory > 0 && g.Memory > home.Free:
-		return waitFor(fmt.Sprintf("%s: it cannot return, because %s %s", g, p.Node, home.lackOfMemory(g)))
+	case g.Crashed && !m.Stopped:
+		return waitFor(fmt.Sprintf("%s: it has crashed on node %s, and its return would start it; start or stop it", g, g.Node))
+	case g.State == Running && lack != "":
+		return waitFor(fmt.Sprintf("%s: it cannot return, because %s %s", g, p.Node, lack))
 	case g.restartsToMove() && g.State == Running:
-		p.entryOf(g).Stopped = true
+		p.noteDown(g)
 		return p.actOn(g, ShutDown, "")
 	}
 	return p.migrate(g, p.Node)

@@ -77,6 +77,41 @@ func TestAGuestReturnsOnlyIfItsNodeHasRoom(t *testing.T) {
 	c.expect("n1: migrate VM 101 to n1")
 }
 
+func TestAGuestKeepsRunningIfItsOwnNodeCannotStartIt(t *testing.T) {
+	const policy = "policy: a\n\ton-drain restart\n\n"
+	c := newCluster(t)
+	g, home := c.vm(101, "n1", 1), c.nodes["n1"]
+	c.file = policy + "drain: n1\n"
+	c.settle()
+	g.Bridges, home.ListsBridges, c.file = []string{"vmbr7"}, true, policy
+	c.expect()
+	c.expectWaiting("n1", "VM 101: it cannot return, because n1 has no bridge vmbr7")
+
+	home.Bridges, home.startsNothing = g.Bridges, true
+	c.expect("n1: shut down VM 101", "n1: migrate VM 101 to n1", "n1: start VM 101", "n1: migrate VM 101 to n2", "n1: start VM 101")
+	if c.expectFailure("n1", "start VM 101: no memory"); g.State != Running {
+		t.Error("the VM does not run")
+	}
+}
+
+func TestAGuestThatHasCrashedElsewhereIsNotStartedByItsReturn(t *testing.T) {
+	c := newCluster(t)
+	g := c.vm(101, "n1", 1)
+	c.file = "drain: n1\n"
+	c.settle()
+	g.State, g.Crashed, c.file = Stopped, true, ""
+	c.expect()
+	c.expectWaiting("n1", "VM 101: it has crashed on node n2, and its return would start it; start or stop it")
+}
+
+func TestANodeIsNotDrainedWhileItsHAGuestIsDown(t *testing.T) {
+	c := newCluster(t)
+	c.file, c.ha.Arriving = "drain: n1\n", []string{"CT 210: HA has not started it on another node yet"}
+	if c.settle(); IsDrained(c.look("n1")) {
+		t.Error("n1 counts as drained")
+	}
+}
+
 func TestOnlyAHealthyNodeIsATarget(t *testing.T) {
 	c := newCluster(t)
 	c.join("n4")

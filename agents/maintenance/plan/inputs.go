@@ -102,6 +102,8 @@ type HA struct {
 	Disarmed    bool
 	Maintenance bool // is requested for the node, or the request is queued
 	IsMoving    bool // a guest is on its way, or the node is still leaving maintenance mode
+
+	Arriving []string // says which guests HA has taken from the node, and does not run yet
 }
 
 // TaskState says how a task is doing.

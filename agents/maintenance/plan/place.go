@@ -88,7 +88,6 @@ func (p *placement) choose(g Guest, isToRun bool) (node, reason string) {
 // refusal says why a node cannot take a guest, or "".
 func (p *placement) refusal(g Guest, name string, isToRun bool) string {
 	n, r := p.nodes[name], p.Records[name]
-	missing := slices.IndexFunc(g.Bridges, func(bridge string) bool { return !slices.Contains(n.Bridges, bridge) })
 	switch {
 	case n.Unavailable != "":
 		return n.Unavailable
@@ -100,20 +99,24 @@ func (p *placement) refusal(g Guest, name string, isToRun bool) string {
 		return "lacks one of its storages"
 	case g.Excluded[name] != "":
 		return g.Excluded[name]
-	case n.ListsBridges && missing >= 0:
-		return "has no bridge " + g.Bridges[missing]
 	case isToRun && !g.restartsToMove() && slices.Contains(g.OfflineOnly, name):
 		return "has no replicated copy that can take its snapshots"
+	}
+	return n.lack(g, isToRun)
+}
+
+// lack says what a node does not have of what a guest needs to run, or "".
+func (n Node) lack(g Guest, isToRun bool) string {
+	missing := slices.IndexFunc(g.Bridges, func(bridge string) bool { return !slices.Contains(n.Bridges, bridge) })
+	switch {
+	case n.ListsBridges && missing >= 0:
+		return "has no bridge " + g.Bridges[missing]
 	case isToRun && g.CPUs > n.CPUs:
 		return fmt.Sprintf("has only %d CPUs", n.CPUs)
 	case isToRun && g.Memory > n.Free:
-		return n.lackOfMemory(g)
+		return fmt.Sprintf("has only %d of %d MiB free", max(n.Free, 0)>>20, g.Memory>>20)
 	}
 	return ""
-}
-
-func (n Node) lackOfMemory(g Guest) string {
-	return fmt.Sprintf("has only %d of %d MiB free", max(n.Free, 0)>>20, g.Memory>>20)
 }
 
 // ChooseNode returns the best node for a guest that is on none yet, or why there is none.

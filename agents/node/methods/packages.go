@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/kit/notification"
 	"etcpve/agents/kit/proxy"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/tasks"
 )
@@ -45,11 +46,7 @@ func (d domain) update(ctx context.Context, r task.Request, log *task.Log) error
 	if err != nil {
 		return err
 	}
-	argv := []string{"apt-get", "update"}
-	if r.Params["complete"] == "1" { // otherwise a repository that cannot be reached is only a warning
-		argv = append(argv, "--error-on=any")
-	}
-	out, err := d.Run.Run(ctx, host.Command{Argv: argv, Env: way, Foreign: true})
+	out, err := d.refreshIndex(ctx, way, r.Params["complete"] == "1")
 	log.Printf("%s", strings.TrimSpace(string(out)))
 	if err != nil || r.Params["notify"] != "1" {
 		return err
@@ -71,6 +68,28 @@ func (d domain) update(ctx context.Context, r task.Request, log *task.Log) error
 		{Label: "Package Name", ID: "package-name"}, {Label: "Installed Version", ID: "installed-version"}, {Label: "Available Version", ID: "available-version"}}...)
 	return d.Tell(ctx, notification.Event{Severity: "info", Time: time.Now(), Title: "New software packages available (" + d.Node + ")", Text: strings.Join(lines, "\n"),
 		Fields: map[string]string{"type": "package-updates", "hostname": d.Node}, Data: map[string]any{"available-updates": table}})
+}
+
+// How long a complete refresh waits for another apt, such as the daily one.
+const (
+	aptLockTimeout = 10 * time.Minute
+	aptLockPoll    = 2 * time.Second
+)
+
+// refreshIndex runs apt-get update. Unless it has to be complete, a repository that cannot be reached is only a warning.
+func (d domain) refreshIndex(ctx context.Context, env []string, complete bool) ([]byte, error) {
+	command := host.Command{Argv: []string{"apt-get", "update"}, Env: env, Foreign: true}
+	if !complete {
+		return d.Run.Run(ctx, command)
+	}
+	command.Argv, command.Env = append(command.Argv, "--error-on=any"), append(env, "LC_ALL=C")
+	for end := time.Now().Add(aptLockTimeout); ; {
+		out, err := d.Run.Run(ctx, command)
+		isLocked := err != nil && strings.Contains(err.Error(), "Could not get lock")
+		if !isLocked || time.Now().After(end) || wait.Sleep(ctx, aptLockPoll) != nil {
+			return out, err
+		}
+	}
 }
 
 // install is a line of what apt-get would do: "Inst NAME [OLD] (NEW ORIGIN [ARCH])".

@@ -11,7 +11,7 @@ import (
 
 const recordFormat = 1
 
-// RecordPath is where a node's Record is. It names no other node, so it needs no edit when one is renamed.
+// RecordPath is where a node's Record is. It relies on the name of no other node, so it needs no edit when one is renamed.
 func RecordPath(node string) string { return "nodes/" + node + "/maintenance.json" }
 
 // A Record is what a node has done for maintenance.cfg, and still owes. Times are Unix times.
@@ -40,6 +40,7 @@ type Moved struct {
 	ID      string `json:"id,omitempty"`      // its identity
 	Visitor bool   `json:"visitor,omitempty"` // it came from another drained node, and returns there
 	Stopped bool   `json:"stopped,omitempty"` // the drain has shut it down, and has to start it
+	RanOn   string `json:"ran-on,omitempty"`  // the node on which the drain has last shut it down
 	Arrived int64  `json:"arrived,omitempty"` // on another node
 	Rescues int    `json:"rescues,omitempty"` // steps taken since a failure to get it running again
 }
