@@ -24,6 +24,7 @@ import (
 	"etcpve/fixtures/await"
 	"etcpve/plugins/storage/datastore"
 	"etcpve/plugins/storage/dir"
+	"etcpve/plugins/storage/s3"
 )
 
 // agentEnv makes this program the agents of a node instead of its tests: in a
@@ -44,7 +45,7 @@ func placeOf(tree, run string, log *slog.Logger) node.Node {
 		RunDir: run, Log: log,
 		Catalog: storage.Catalog{
 			Tree: tree, Node: "n1", Run: host.System{}, Locks: filepath.Join(run, "storage"),
-			Plugins: map[string]storage.Plugin{"dir": fatal{dir.Plugin{Run: host.System{}}, new(atomic.Int32)}, "datastore": datastore.New(tree), "lvm": loops{dir: run}},
+			Plugins: map[string]storage.Plugin{"dir": fatal{dir.Plugin{Run: host.System{}}, new(atomic.Int32)}, "datastore": datastore.New(tree), "s3": s3.New(tree), "lvm": loops{dir: run}},
 		},
 	}
 }
