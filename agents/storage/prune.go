@@ -92,6 +92,7 @@ type Candidate struct {
 	VMID      uint32
 	Created   int64 // seconds since 1970, unless the name says better
 	Protected bool
+	Damaged   bool // its last verification has failed
 
 	Type string // decided: qemu, lxc, openvz, unknown
 	Mark Mark   // decided
@@ -132,9 +133,18 @@ func Prune(backups []Candidate, keep Retention, kind string, vmid uint32, zone *
 	return decided
 }
 
-// Decide marks the backups of one guest by their times alone. Protected ones are not among
-// them: no rule counts those.
+// Decide marks the backups of one guest. Protected ones are not among them: no rule counts those.
+// A damaged backup displaces no other, so what the rule would keep without the damaged ones stays too.
 func (r Retention) Decide(group []*Candidate, zone *time.Location) {
+	intact := slices.DeleteFunc(slices.Clone(group), func(b *Candidate) bool { return b.Damaged })
+	r.decideByTime(group, zone)
+	for _, b := range intact {
+		b.Mark = ""
+	}
+	r.decideByTime(intact, zone)
+}
+
+func (r Retention) decideByTime(group []*Candidate, zone *time.Location) {
 	if r.all() {
 		for _, b := range group {
 			b.Mark = Keep
@@ -186,7 +196,7 @@ func (c Catalog) Decide(ctx context.Context, id string, keep Retention, kind str
 	}
 	var backups []Candidate
 	for _, i := range found {
-		backups = append(backups, Candidate{ID: id + ":" + i.Name, VMID: i.VMID, Created: i.Created, Protected: i.Protected})
+		backups = append(backups, Candidate{ID: id + ":" + i.Name, VMID: i.VMID, Created: i.Created, Protected: i.Protected, Damaged: i.Verified == "failed"})
 	}
 	return Prune(backups, keep, kind, vmid, host.Location()), nil
 }

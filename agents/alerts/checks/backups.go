@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/jobs"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/backupcron"
 	"etcpve/cfs/format/calendar"
@@ -113,7 +114,7 @@ func (c *backupCheck) newestBackups(ctx context.Context, s *Snapshot, id string)
 	}
 	newest := map[uint32]time.Time{}
 	for _, v := range volumes {
-		if made := time.Unix(v.Created, 0); made.After(newest[v.VMID]) {
+		if made := time.Unix(v.Created, 0); made.After(newest[v.VMID]) && v.Verified != datastore.Failed {
 			newest[v.VMID] = made
 		}
 	}

@@ -60,7 +60,7 @@ func DecideCluster(ctx context.Context, c storage.Catalog, id string, keep stora
 	all = slices.DeleteFunc(all, func(i datastore.Info) bool { return !IsOfCluster(i.Snapshot) })
 	decided, groups := make([]storage.Candidate, len(all)), map[string][]*storage.Candidate{}
 	for n, i := range all {
-		decided[n] = storage.Candidate{ID: id + ":backup/" + i.String(), Created: i.Time.Unix(), Protected: i.Protected, Type: "host"}
+		decided[n] = storage.Candidate{ID: id + ":backup/" + i.String(), Created: i.Time.Unix(), Protected: i.Protected, Damaged: i.Verified == datastore.Failed, Type: "host"}
 		if i.Protected {
 			decided[n].Mark = storage.Protected
 		} else {

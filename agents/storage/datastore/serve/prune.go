@@ -44,7 +44,7 @@ func (p *openStore) prune() (any, error) {
 		if err := p.touch(p.name, i.Owner); err != nil {
 			return nil, err
 		}
-		all[n] = storage.Candidate{Created: i.Time.Unix(), Protected: i.Protected, Mark: storage.Protected}
+		all[n] = storage.Candidate{Created: i.Time.Unix(), Protected: i.Protected, Damaged: i.Verified == datastore.Failed, Mark: storage.Protected}
 		if !i.Protected {
 			all[n].Mark = ""
 			group = append(group, &all[n])
