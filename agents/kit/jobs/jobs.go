@@ -37,6 +37,8 @@ type Job struct {
 
 	// Blocked are the nodes on which the job cannot run, by Kind.Problems. It is set for Kind.Remarks.
 	Blocked []string
+
+	badKey string // why it does not run, if its kind deletes
 }
 
 // Get returns a setting, "" if it is not set.
@@ -60,6 +62,9 @@ type Kind struct {
 
 	// Shared jobs are done by one node for all, which are told of it.
 	Shared bool
+
+	// Deletes says that a misspelt key could make a job delete more than was meant. Such a job does not run.
+	Deletes bool
 
 	// Remarks are what is to be said of all jobs of the type. It may be nil.
 	Remarks func([]Job) ([]reconcile.Line, error)
@@ -173,12 +178,16 @@ func (a *Agent) Desired(v *view.View, _ string) (Wanted, error) {
 	c := section.Parse(definitions.Jobs, File, text, true)
 	w := Wanted{Content: []byte(text), Warnings: c.Warnings}
 	for _, s := range c.Sections {
-		_, known := a.Kinds[s.Type]
+		kind, known := a.Kinds[s.Type]
 		switch {
 		case s.Broken:
 			w.Warnings = append(w.Warnings, "job "+s.ID+" is not run: a required option, such as schedule, is missing or invalid")
 		case known:
-			w.Jobs = append(w.Jobs, Job{Type: s.Type, ID: s.ID, Values: s.Values})
+			j := Job{Type: s.Type, ID: s.ID, Values: s.Values}
+			if i := slices.IndexFunc(c.Rejected, func(r section.Rejection) bool { return r.Section == s.ID }); i >= 0 && kind.Deletes {
+				j.badKey = fmt.Sprintf("%s: the key '%s' is unknown or has an invalid value", c.Rejected[i].Context, c.Rejected[i].Key)
+			}
+			w.Jobs = append(w.Jobs, j)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(a.Kinds)) {
@@ -253,7 +262,7 @@ func (a *Agent) Plan(w Wanted, s Seen) (plan []Action) {
 // jobs that ask for it.
 func (a *Agent) next(j Job, n Note) (time.Time, bool) {
 	event, err := calendar.Parse(j.Get("schedule"))
-	if err != nil || !j.Enabled() {
+	if err != nil || !j.Enabled() || j.badKey != "" {
 		return time.Time{}, false
 	}
 	last := time.Unix(n.Time, 0)

@@ -202,3 +202,16 @@ func TestAJobCountsAsFailedUntilARunSucceeds(t *testing.T) {
 	s.results <- nil
 	await.Equal(t, "the errors", errorsAt("15:01"), "")
 }
+
+func TestAJobThatDeletesDoesNotRunWithAMisspeltKey(t *testing.T) {
+	s := newScene(t, "prune: p\n\tschedule *:00\n\tstorage nas\n\tprune-backup keep-last=10\n")
+	s.Kinds["prune"] = Kind{Deletes: true, Request: s.Kinds["vzdump"].Request}
+	s.pass("12:01")
+	if got := s.pass("13:00"); got != "" {
+		t.Errorf("got the plan %q, want none", got)
+	}
+	want, _ := s.Desired(view.Dir(s.Tree), File)
+	if got := s.Report(File, want, Seen{}, nil).Errors; len(got) != 1 || !strings.Contains(got[0], "line 4: the key 'prune-backup' is unknown") {
+		t.Errorf("got the errors %q, want one that names the key", got)
+	}
+}

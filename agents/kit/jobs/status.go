@@ -20,6 +20,9 @@ func (a *Agent) localLines(w Wanted, s Seen, failure error) (lines []reconcile.L
 		}
 	}
 	for _, j := range w.Jobs {
+		if j.badKey != "" && j.Enabled() {
+			line(cannotRun+j.ID, j.badKey)
+		}
 		n := s.Notes[j.name()]
 		if n.UPID != "" {
 			line("last "+j.ID, n.UPID)

@@ -23,7 +23,7 @@ func PruneJobs(c storage.Catalog) jobs.Kind { return storageJobs(c, pruneTask, [
 // storageJobs returns a kind of job that passes some of its keys to a task. One node runs it: the one
 // that the job names, or else the first online node that has the job's storages.
 func storageJobs(c storage.Catalog, taskType string, keys []string) jobs.Kind {
-	return jobs.Kind{Shared: true, Request: func(j jobs.Job) (*task.Request, error) {
+	return jobs.Kind{Shared: true, Deletes: taskType == pruneTask, Request: func(j jobs.Job) (*task.Request, error) {
 		all, _, err := storage.ReadConfigs(c.Tree)
 		if err != nil {
 			return nil, err
