@@ -11,6 +11,7 @@ import (
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
+	"etcpve/agents/storage/prune"
 )
 
 // room refuses one backup more than there may be of a guest: of protected ones, or where none is removed.
@@ -38,7 +39,7 @@ func (b Backups) room(ctx context.Context, o options, j job.Job) error {
 // IDs are paths.
 func (b Backups) markBackups(ctx context.Context, o options, j job.Job) ([]storage.Candidate, error) {
 	if o.storage != "" {
-		return b.Catalog.Decide(ctx, o.storage, o.keep, string(j.Kind), j.VMID)
+		return prune.Decide(ctx, b.Catalog, o.storage, o.keep, string(j.Kind), j.VMID)
 	}
 	entries, err := os.ReadDir(o.dumpDir)
 	if err != nil {

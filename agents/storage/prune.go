@@ -2,14 +2,12 @@ package storage
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"time"
 
-	"etcpve/agents/kit/host"
 	"etcpve/cfs/format/property"
 	"etcpve/cfs/format/schema"
 )
@@ -185,18 +183,4 @@ func pruneByPeriod(group []*Candidate, n int, name func(*Candidate) string) {
 			b.Mark = Keep
 		}
 	}
-}
-
-// Decide says what becomes of the backups on a storage. With kind or vmid, only backups of
-// that type or guest are looked at.
-func (c Catalog) Decide(ctx context.Context, id string, keep Retention, kind string, vmid uint32) ([]Candidate, error) {
-	found, err := c.List(ctx, id, Backup, vmid)
-	if err != nil {
-		return nil, err
-	}
-	var backups []Candidate
-	for _, i := range found {
-		backups = append(backups, Candidate{ID: id + ":" + i.Name, VMID: i.VMID, Created: i.Created, Protected: i.Protected, Damaged: i.Verified == "failed"})
-	}
-	return Prune(backups, keep, kind, vmid, host.Location()), nil
 }

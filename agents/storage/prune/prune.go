@@ -22,11 +22,20 @@ func IsOfCluster(s datastore.Snapshot) bool {
 	return s.Type == "host" && strings.HasPrefix(s.ID, ClusterGroup)
 }
 
-// Decide is Catalog.Decide. Without a kind or a vmid, it adds the backups of the cluster.
+// Decide says what becomes of the backups on a storage. With kind or vmid, it looks only at the backups of
+// that type or guest. Without them, it adds those of the cluster.
 func Decide(ctx context.Context, c storage.Catalog, id string, keep storage.Retention, kind string, vmid uint32) ([]storage.Candidate, error) {
-	decided, err := c.Decide(ctx, id, keep, kind, vmid)
-	if err != nil || kind != "" || vmid != 0 {
-		return decided, err
+	found, err := c.List(ctx, id, storage.Backup, vmid)
+	if err != nil {
+		return nil, err
+	}
+	var backups []storage.Candidate
+	for _, i := range found {
+		backups = append(backups, storage.Candidate{ID: id + ":" + i.Name, VMID: i.VMID, Created: i.Created, Protected: i.Protected, Damaged: i.Verified == datastore.Failed})
+	}
+	decided := storage.Prune(backups, keep, kind, vmid, host.Location())
+	if kind != "" || vmid != 0 {
+		return decided, nil
 	}
 	ofCluster, err := DecideCluster(ctx, c, id, keep, "")
 	if err != nil {

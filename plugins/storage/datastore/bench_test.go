@@ -16,6 +16,7 @@ import (
 	"etcpve/agents/storage/datastore/blob"
 	"etcpve/agents/storage/datastore/index"
 	"etcpve/agents/storage/datastore/manifest"
+	"etcpve/agents/storage/prune"
 )
 
 const guests = 100
@@ -63,7 +64,7 @@ func populate(b *testing.B, dir string, days int) {
 // prune removes all but the last backups of one guest after the other, as a job does.
 func prune(ctx context.Context, c storage.Catalog, keep int) (err error) {
 	for guest := range uint32(guests) {
-		decided, e := c.Decide(ctx, "backups", storage.Retention{"keep-last": keep}, "qemu", 100+guest)
+		decided, e := prune.Decide(ctx, c, "backups", storage.Retention{"keep-last": keep}, "qemu", 100+guest)
 		err = errors.Join(err, e)
 		for _, d := range decided {
 			if d.Mark == storage.Remove {

@@ -10,6 +10,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/datastore/blob"
+	"etcpve/agents/storage/prune"
 )
 
 // node returns the catalog of a node whose only storage is an encrypted datastore.
@@ -78,7 +79,7 @@ func TestBackupsAreVolumes(t *testing.T) {
 	if err := c.Free(ctx, id); err == nil {
 		t.Error("a protected backup is removed")
 	}
-	decided, err := c.Decide(ctx, "backups", storage.Retention{"keep-last": 1}, "", 0)
+	decided, err := prune.Decide(ctx, c, "backups", storage.Retention{"keep-last": 1}, "", 0)
 	marks := ""
 	for _, d := range decided {
 		marks += string(d.Mark) + " "
