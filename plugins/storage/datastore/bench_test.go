@@ -61,8 +61,8 @@ func populate(b *testing.B, dir string, days int) {
 	}
 }
 
-// pruneGuest removes all but the last backups of one guest after the other, as a job does.
-func pruneGuest(ctx context.Context, c storage.Catalog, keep int) (err error) {
+// pruneEachGuest removes all but the last backups of one guest after the other, as a job does.
+func pruneEachGuest(ctx context.Context, c storage.Catalog, keep int) (err error) {
 	for guest := range uint32(guests) {
 		decided, e := prune.Decide(ctx, c, "backups", storage.Retention{"keep-last": keep}, "qemu", 100+guest)
 		err = errors.Join(err, e)
@@ -108,7 +108,7 @@ func BenchmarkManySnapshots(b *testing.B) {
 			populate(b, s.Path(), days)
 			timed("list", lists(guests*days))
 			timed("collect", collect)
-			timed("prune", func() error { return pruneGuest(ctx, c, days/2) })
+			timed("prune", func() error { return pruneEachGuest(ctx, c, days/2) })
 			timed("list-half", lists(guests*days/2))
 		})
 	}
