@@ -37,9 +37,7 @@ func (c *cluster) readGuests(ctx context.Context) error {
 	_, sound := rules.Check(parsed, slices.Sorted(maps.Keys(c.Nodes)))
 	constraints := rules.Derive(sound)
 	for _, at := range all {
-		if c.isArriving(at) {
-			c.HA.Arriving = append(c.HA.Arriving, fmt.Sprint(plan.Guest{Guest: at}, ": HA has not started it on another node yet"))
-		}
+		c.noteArrival(at)
 		if at.Node != c.desired.Node && c.desired.Records[c.desired.Node].Guest(at.VMID) == nil {
 			continue
 		}
@@ -61,13 +59,19 @@ func (c *cluster) readGuests(ctx context.Context) error {
 	return nil
 }
 
-// isArriving reports whether HA has taken a guest from the node, and wants it to run, but it does not.
-func (c *cluster) isArriving(at layout.Guest) bool {
+// noteArrival notes a guest that HA has taken from the node, until HA itself has seen it run. One that
+// fails to start may look as if it ran for a moment.
+func (c *cluster) noteArrival(at layout.Guest) {
 	s, isManaged := c.manager.Services[resources.ID(at.Kind, at.VMID)]
-	if !isManaged || s.MaintenanceNode != c.desired.Node || at.Node == c.desired.Node {
-		return false
+	if !isManaged || !slices.Contains(c.desired.Records[c.desired.Node].HAGuests, at.VMID) || at.Node == c.desired.Node {
+		return
 	}
-	return (s.State == ha.Started || s.State.Moving()) && c.stateOf(at) != plan.Running
+	switch name := (plan.Guest{Guest: at}).String(); {
+	case s.State == ha.Failed:
+		c.HA.GivenUp = append(c.HA.GivenUp, name)
+	case s.State.Moving(), s.State == ha.Started && (!bool(s.Running) || c.stateOf(at) != plan.Running):
+		c.HA.Arriving = append(c.HA.Arriving, name+": HA has not started it on another node yet")
+	}
 }
 
 // excludedByHA returns the nodes to which HA will not move a guest, each with the reason. It chooses only
@@ -118,6 +122,11 @@ func (c *cluster) readGuest(at layout.Guest) (plan.Guest, error) {
 	g.OnDrain, g.Balance = c.desired.PolicyOf(at.VMID, schema.SplitList(config.Main.Get("tags")), users.VMs[int(at.VMID)])
 	g.Copies, g.Memory = slices.Sorted(maps.Keys(copies.Copies)), int64(guest.Memory(at.Kind, config.Main))<<20
 	g.ShutdownTimeout = power.DownTime(config.Main.Get("startup"))
+	for _, v := range guest.Volumes(at.Kind, config.Main) {
+		if id, _, isOnStorage := v.Storage(); isOnStorage {
+			g.Storages = append(g.Storages, id)
+		}
+	}
 	for _, nic := range guest.Nets(at.Kind, config.Main) {
 		if nic.Bridge != "" {
 			g.Bridges = append(g.Bridges, nic.Bridge)

@@ -36,21 +36,33 @@ func (c *cluster) problems(ctx context.Context) (reasons []string, err error) {
 // after a reboot, the guests would return before it. From then on the list decides.
 func (c *cluster) inactiveStorages() (reasons []string, err error) {
 	node := c.desired.Node
-	status := reconcile.Read(c.options.Tree, "nodes/"+node+"/"+storage.File)
+	status := c.options.storageStatus(node)
 	if status.State == "" || status.State == reconcile.Unknown {
 		return []string{"the node has not activated its storages yet"}, nil
 	}
 	listed, err := problem.Read(c.options.Tree)
-	for _, line := range status.Lines() {
-		id, isStorage := strings.CutPrefix(line.Key, "storage ")
+	for _, id := range inactiveIn(status) {
 		isListed := slices.ContainsFunc(listed, func(p problem.Problem) bool {
 			return p.Condition == problem.StorageInactive && p.Node == node && p.Storage == id
 		})
-		if isStorage && line.Value == "inactive" && !isListed {
+		if !isListed {
 			reasons = append(reasons, "the storage "+id+" is not active yet")
 		}
 	}
 	return reasons, err
+}
+
+func (o Options) storageStatus(node string) reconcile.Document {
+	return reconcile.Read(o.Tree, "nodes/"+node+"/"+storage.File)
+}
+
+func inactiveIn(status reconcile.Document) (ids []string) {
+	for _, line := range status.Lines() {
+		if id, isStorage := strings.CutPrefix(line.Key, "storage "); isStorage && line.Value == "inactive" {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }
 
 // errorsOfCluster returns the entries of the list of problems that are errors, or say that a node lists none.

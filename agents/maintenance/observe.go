@@ -81,6 +81,7 @@ func (o Options) readCluster(d Desired) (c *cluster, err error) {
 		default:
 			readOffer(o.AgentsStatus(name), &n)
 		}
+		n.InactiveStorages = inactiveIn(o.storageStatus(name))
 		c.Nodes[name] = n
 	}
 	return c, nil

@@ -151,6 +151,7 @@ func (p *planner) markDrain() Decision {
 		return Decision{}
 	}
 	if p.record.Draining = wanted; !wanted {
+		p.record.HAGuests = nil
 		return p.act(Note, "end the drain, and bring the guests back")
 	}
 	var summary []string
@@ -228,12 +229,24 @@ func busyReason(g Guest) string {
 // sendAway moves the next guest, but none while any guest blocks the drain.
 func (p *planner) sendAway() Decision {
 	moves := Moves(p.Desired, p.Observed)
+	if len(moves) > 0 && moves[0].Outcome == Restarts && moves[0].Guest.State == Stopped {
+		return p.migrate(moves[0].Guest, moves[0].Target) // a move that has begun is finished
+	}
 	if reasons := Blockers(moves); reasons != nil {
 		return waitFor(reasons...)
+	}
+	for _, m := range moves {
+		if m.Outcome == ByHA && !slices.Contains(p.record.HAGuests, m.Guest.VMID) {
+			p.record.HAGuests = append(p.record.HAGuests, m.Guest.VMID)
+			return p.act(Note, "note that HA has to move %s", m.Guest)
+		}
 	}
 	if p.HA.InUse && !p.HA.Disarmed && !p.HA.Maintenance {
 		p.record.HAMaintenance = true
 		return p.act(EnableHA, "enable HA's maintenance mode")
+	}
+	if len(p.HA.GivenUp) > 0 {
+		return p.fail("HA could not start %s on another node", strings.Join(p.HA.GivenUp, ", "))
 	}
 	waiting := slices.Clone(p.HA.Arriving)
 	for _, m := range moves {
@@ -265,6 +278,16 @@ func (p *planner) noteDown(g Guest) {
 	m.Stopped, m.RanOn = true, g.Node
 }
 
+// leaveNoGuestDown starts a guest that is down for a move which cannot go on now, as in a pause.
+func (p *planner) leaveNoGuestDown() Decision {
+	for _, m := range p.record.Guests {
+		if g, exists := p.guest(m); exists && p.isDownForRestart(g) && busyReason(g) == "" {
+			return p.start(g)
+		}
+	}
+	return Decision{}
+}
+
 // maxRescues allows for a migration back and a start.
 const maxRescues = 2
 
@@ -273,7 +296,10 @@ func (p *planner) rescue() Decision {
 	for i := range p.record.Guests {
 		m := &p.record.Guests[i]
 		g, exists := p.guest(*m)
-		if !exists || !p.isDownForRestart(g) || g.State == Running || m.Rescues >= maxRescues {
+		if exists && p.isDownForRestart(g) && g.State == Running {
+			return p.start(g) // which only notes it, so that a later stop is left alone
+		}
+		if !exists || !p.isDownForRestart(g) || m.Rescues >= maxRescues {
 			continue
 		}
 		if reason := busyReason(g); reason != "" {

@@ -110,6 +110,46 @@ func TestANodeIsNotDrainedWhileItsHAGuestIsDown(t *testing.T) {
 	if c.settle(); IsDrained(c.look("n1")) {
 		t.Error("n1 counts as drained")
 	}
+	c.ha.Arriving, c.ha.GivenUp = nil, []string{"CT 210"}
+	c.expect()
+	c.expectFailure("n1", "HA could not start CT 210 on another node")
+}
+
+func TestNothingKeepsAGuestDownInTheMiddleOfItsMove(t *testing.T) {
+	for name, test := range map[string]struct {
+		interrupt func(*cluster)
+		want      []string
+	}{
+		"pause":   {func(c *cluster) { c.file += "\tpause 1\n" }, []string{"n1: start VM 101"}},
+		"typo":    {func(c *cluster) { c.file += "\tpuase 1\n" }, []string{"n1: start VM 101"}},
+		"blocker": {func(c *cluster) { c.guests[1].Lock = "backup" }, []string{leaves, "n1: start VM 101"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newUpdate(t, "policy: b\n\ton-drain restart\n\n"+onlyN1, kernel)
+			c.vm(102, "n1", 1)
+			for c.guests[0].State == Running && c.step("n1") {
+			}
+			test.interrupt(c)
+			c.expect(test.want...)
+		})
+	}
+}
+
+func TestAContainerThatIsStoppedAfterAFailureStaysOff(t *testing.T) {
+	c := newCluster(t)
+	g := c.vm(101, "n1", 1)
+	g.Kind, c.file = layout.LXC, "drain: n1\n"
+	c.failing["migrate CT 101 to n2"] = TaskState{HasEnded: true, Error: "refused"}
+	c.expect("n1: migrate CT 101 to n2")
+	g.State = Stopped
+	c.expect()
+}
+
+func TestATargetHasActivatedTheGuestsStorages(t *testing.T) {
+	c := newCluster(t)
+	c.vm(101, "n1", 1).Storages = []string{"nfs"}
+	c.nodes["n2"].InactiveStorages, c.file = []string{"nfs"}, "drain: n1\n"
+	c.expect("n1: migrate VM 101 to n3")
 }
 
 func TestOnlyAHealthyNodeIsATarget(t *testing.T) {

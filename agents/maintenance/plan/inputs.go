@@ -43,8 +43,9 @@ type Node struct {
 	BusyCPUs     float64
 	Memory, Free int64 // bytes
 
-	Bridges      []string
-	ListsBridges bool // if not, it may have any
+	InactiveStorages []string
+	Bridges          []string
+	ListsBridges     bool // if not, it may have any
 }
 
 // A State says whether a guest runs.
@@ -76,6 +77,7 @@ type Guest struct {
 	Nodes      []string          // that have its storages
 	Excluded   map[string]string // why HA's rules keep it from a node
 	Bridges    []string
+	Storages   []string
 	Copies     []string // nodes with a replica
 	LocalDisks bool
 
@@ -104,6 +106,7 @@ type HA struct {
 	IsMoving    bool // a guest is on its way, or the node is still leaving maintenance mode
 
 	Arriving []string // says which guests HA has taken from the node, and does not run yet
+	GivenUp  []string // those of them that are in the state error
 }
 
 // TaskState says how a task is doing.

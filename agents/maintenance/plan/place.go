@@ -108,7 +108,10 @@ func (p *placement) refusal(g Guest, name string, isToRun bool) string {
 // lack says what a node does not have of what a guest needs to run, or "".
 func (n Node) lack(g Guest, isToRun bool) string {
 	missing := slices.IndexFunc(g.Bridges, func(bridge string) bool { return !slices.Contains(n.Bridges, bridge) })
+	inactive := slices.IndexFunc(g.Storages, func(id string) bool { return slices.Contains(n.InactiveStorages, id) })
 	switch {
+	case inactive >= 0:
+		return "cannot activate the storage " + g.Storages[inactive]
 	case n.ListsBridges && missing >= 0:
 		return "has no bridge " + g.Bridges[missing]
 	case isToRun && g.CPUs > n.CPUs:

@@ -32,12 +32,17 @@ func Next(d Desired, o Observed) Decision {
 		return p.act(Note, "try again, because the request has changed")
 	case r.Failure != "" && o.Quorate:
 		return p.rescue()
+	case len(d.Problems) > 0 && o.Quorate:
+		return p.leaveNoGuestDown()
 	case r.Failure != "" || len(d.Problems) > 0:
 		return Decision{} // the status has them as errors
 	case !o.Quorate:
 		return waitFor("the node has no quorum")
 	}
 	next := firstOpen(p.awaitReboot, p.beginOrEndUpdate, p.markDrain, p.moveGuests, p.updateStep, p.balance)
+	if start := newPlanner(d, o).leaveNoGuestDown(); next.Action == nil && start.Action != nil {
+		return start
+	}
 	if len(next.Waiting) > 0 && p.isOverdue() {
 		return p.timeOut(next.Waiting)
 	}

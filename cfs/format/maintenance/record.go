@@ -18,10 +18,11 @@ func RecordPath(node string) string { return "nodes/" + node + "/maintenance.jso
 type Record struct {
 	Format int `json:"format"`
 
-	Draining      bool    `json:"draining,omitempty"`
-	HAMaintenance bool    `json:"ha-maintenance,omitempty"` // the drain has switched it on, and so ends it
-	Guests        []Moved `json:"guests,omitempty"`
-	Task          *Task   `json:"task,omitempty"` // that the node waits for
+	Draining      bool     `json:"draining,omitempty"`
+	HAMaintenance bool     `json:"ha-maintenance,omitempty"` // the drain has switched it on, and so ends it
+	Guests        []Moved  `json:"guests,omitempty"`
+	HAGuests      []uint32 `json:"ha-guests,omitempty"` // that HA has to run elsewhere; its own note of their node does not outlast a second move
+	Task          *Task    `json:"task,omitempty"`      // that the node waits for
 
 	// Failure stops all work until it is cleared, or until the file asks for something else than FailedRequest.
 	Failure       string `json:"failure,omitempty"`
@@ -105,6 +106,7 @@ func (r Record) Encode() []byte {
 // Clone returns a copy that shares nothing with r.
 func (r Record) Clone() Record {
 	r.Guests, r.Updated, r.Closed, r.Balanced = slices.Clone(r.Guests), slices.Clone(r.Updated), slices.Clone(r.Closed), maps.Clone(r.Balanced)
+	r.HAGuests = slices.Clone(r.HAGuests)
 	if r.Task != nil {
 		r.Task = new(*r.Task)
 	}
