@@ -159,7 +159,7 @@ func (a *Agent) kill(ctx context.Context, vmid uint32, _ Action) error {
 
 // writeOff says that a container is off.
 func (a *Agent) writeOff(_ context.Context, vmid uint32, action Action) error {
-	return power.WriteOff(a.Tree, vmid, action.Desired.Mark)
+	return power.WriteOff(a.Tree, a.Node, vmid, action.Desired.Mark)
 }
 
 // reap removes the traces of a container that has ended.

@@ -197,7 +197,7 @@ func (a *Agent) resume(ctx context.Context, vmid uint32, action Action) error {
 
 // writeOff says that a guest is off.
 func (a *Agent) writeOff(_ context.Context, vmid uint32, action Action) error {
-	return power.WriteOff(a.Tree, vmid, action.Desired.Mark)
+	return power.WriteOff(a.Tree, a.Node, vmid, action.Desired.Mark)
 }
 
 // reap ends a QEMU whose guest is off, if it is there, and removes its traces.

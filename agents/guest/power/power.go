@@ -19,6 +19,7 @@ import (
 
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format"
+	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
@@ -103,10 +104,12 @@ func written(path string) int64 {
 
 // WriteOff says that a guest has switched itself off, unless somebody has said since
 // the mark was made what it is to do: a guest that was stopped and started again is
-// not to be stopped for the end that was seen.
-func WriteOff(tree string, vmid uint32, mark string) error {
-	if WrittenSince(tree, vmid, mark) {
-		return nil
+// not to be stopped for the end that was seen. Nor is one that another node holds by now:
+// a migration hands the guest over, and then ends its process on this node.
+func WriteOff(tree, node string, vmid uint32, mark string) error {
+	held, err := holding.Read(view.Dir(tree), vmid)
+	if err != nil || held.IsElsewhere(node) || WrittenSince(tree, vmid, mark) {
+		return err
 	}
 	return Write(tree, vmid, Stopped)
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"etcpve/cfs/format/holding"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
 )
@@ -65,6 +66,19 @@ func TestBootStartsInOrder(t *testing.T) {
 	}
 }
 
+// The agent may read the files before a migration hands the guest over, and look at the process after it has ended.
+func TestAGuestThatHasMigratedIsNotWrittenOff(t *testing.T) {
+	b := newBoot(t, map[string]string{"100": ""})
+	must(t, Write(b.Tree, 100, Running))
+	mark, record := Mark(b.Tree, layout.Guest{VMID: 100, Node: "n1", Kind: layout.QEMU}, nil), filepath.Join(b.Tree, holding.Path(100))
+	must(t, os.MkdirAll(filepath.Dir(record), 0o755))
+	must(t, os.WriteFile(record, holding.Record{Node: "n2", Kind: layout.QEMU, State: holding.Running}.Format(nil), 0o600))
+	must(t, WriteOff(b.Tree, "n1", 100, mark))
+	if text, err := os.ReadFile(Path(b.Tree, 100)); string(text) != "running\n" || err != nil {
+		t.Errorf("got %q and %v, want the guest to keep running", text, err)
+	}
+}
+
 func TestWriteOffOnlyWhatWasSeen(t *testing.T) {
 	b := newBoot(t, map[string]string{"100": ""})
 	g := layout.Guest{VMID: 100, Node: "n1", Kind: layout.QEMU}
@@ -75,7 +89,7 @@ func TestWriteOffOnlyWhatWasSeen(t *testing.T) {
 	for mark, want := range map[string]string{seen: "running\n", Mark(b.Tree, g, []byte("new text")): "stopped\n"} {
 		must(t, Write(b.Tree, 100, Running))
 		must(t, os.Chtimes(Path(b.Tree, 100), later, later))
-		must(t, WriteOff(b.Tree, 100, mark))
+		must(t, WriteOff(b.Tree, "n1", 100, mark))
 		if text, err := os.ReadFile(Path(b.Tree, 100)); string(text) != want || err != nil {
 			t.Errorf("%q, %v; want %q", text, err, want)
 		}
