@@ -47,7 +47,9 @@ func (o Options) members(_ context.Context, s *Snapshot) (all []problem.Finding,
 		return all, nil
 	}
 	text := "There is no quorum on " + strings.Join(online, ", ")
-	if offline != nil {
+	if len(online) > len(offline) { // the others may have one, as when this node's disk is full
+		text = "Node " + o.Node + " has no quorum, although it reaches most nodes"
+	} else {
 		text += ", which cannot reach " + strings.Join(offline, ", ")
 	}
 	return append(all, found(problem.Problem{Condition: problem.QuorumLost}, text)), nil
