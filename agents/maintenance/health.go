@@ -66,7 +66,7 @@ func inactiveIn(status reconcile.Document) (ids []string) {
 }
 
 // errorsOfCluster returns the entries of the list of problems that are errors, or say that a node lists none.
-// The operator overrules an error with a silence. What the node's own drain silences still counts.
+// An error that the operator has silenced is left out, but not one that is silenced only because this node is drained.
 func (c *cluster) errorsOfCluster() (texts []string, err error) {
 	all, err := problem.Read(c.options.Tree)
 	for _, p := range all {

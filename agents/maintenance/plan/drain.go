@@ -341,7 +341,7 @@ func (p *planner) bringBack() Decision {
 func (p *planner) returnGuest(m maintenance.Moved) Decision {
 	g, _ := p.guest(m)
 	home, isBack := p.Nodes[p.Node], g.Node == p.Node || m.Visitor
-	lack := home.lack(g, home.Memory > 0) // just after a boot there are no figures
+	lack := home.missingResource(g, home.Memory > 0) // just after a boot there are no figures
 	switch reason := busyReason(g); {
 	case isBack && m.Stopped:
 		return p.start(g)

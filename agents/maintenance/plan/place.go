@@ -102,11 +102,11 @@ func (p *placement) refusal(g Guest, name string, isToRun bool) string {
 	case isToRun && !g.restartsToMove() && slices.Contains(g.OfflineOnly, name):
 		return "has no replicated copy that can take its snapshots"
 	}
-	return n.lack(g, isToRun)
+	return n.missingResource(g, isToRun)
 }
 
-// lack says what a node does not have of what a guest needs to run, or "".
-func (n Node) lack(g Guest, isToRun bool) string {
+// missingResource names a storage, a bridge, CPUs or memory that a guest needs and the node lacks, or returns "".
+func (n Node) missingResource(g Guest, isToRun bool) string {
 	missing := slices.IndexFunc(g.Bridges, func(bridge string) bool { return !slices.Contains(n.Bridges, bridge) })
 	inactive := slices.IndexFunc(g.Storages, func(id string) bool { return slices.Contains(n.InactiveStorages, id) })
 	switch {
