@@ -11,8 +11,8 @@ import (
 )
 
 // daemon is the server of disks.
-func (e End) daemon() storagedaemon.Daemon {
-	return storagedaemon.Daemon{Control: cmdline.RunFile(e.RunDir, e.VMID, "disks"), Exports: e.Socket(Disks)}
+func (e End) daemon() *storagedaemon.Daemon {
+	return &storagedaemon.Daemon{Control: cmdline.RunFile(e.RunDir, e.VMID, "disks"), Exports: e.Socket(Disks)}
 }
 
 // serveDisks lets the old QEMU fill disks which the new one has open and does not use
@@ -28,7 +28,9 @@ func (e End) serveDisks(ctx context.Context, config cmdline.Config, drives []str
 		}
 		args = append(args, disk...)
 	}
-	return e.daemon().Start(ctx, files, args...)
+	daemon := e.daemon()
+	defer daemon.Disconnect() // another process may be the one to end it
+	return daemon.Start(ctx, files, args...)
 }
 
 // disk is how the server opens and offers one; its files are added.

@@ -188,7 +188,7 @@ func (m *Monitor) run(ctx context.Context, command string, args, result any, fil
 			case <-ctx.Done():
 			}
 		}
-		m.conn.Close() // half a line may have gone out
+		m.Close() // half a line may have gone out
 		return fmt.Errorf("%s: %w: %w", command, ErrClosed, err)
 	}
 	return m.awaitReply(ctx, command, result)
@@ -207,7 +207,7 @@ func (m *Monitor) awaitReply(ctx context.Context, command string, result any) er
 				return fmt.Errorf("%s: %w", command, ErrClosed)
 			}
 		case <-ctx.Done():
-			m.conn.Close()
+			m.Close()
 			return fmt.Errorf("%s: %w", command, ctx.Err())
 		}
 	}
@@ -248,6 +248,16 @@ func (m *Monitor) Events() <-chan Event { return m.events }
 
 // Done is closed when the connection has ended.
 func (m *Monitor) Done() <-chan struct{} { return m.done }
+
+// IsClosed reports whether the connection has ended.
+func (m *Monitor) IsClosed() bool {
+	select {
+	case <-m.done:
+		return true
+	default:
+		return false
+	}
+}
 
 // Close ends the connection and waits for the reader.
 func (m *Monitor) Close() error {

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	"etcpve/agents/kit/confine"
@@ -31,14 +32,37 @@ const (
 // connects while it is being set up, and nothing tells when that is over.
 var errMute = errors.New("qemu-storage-daemon is not responding")
 
-// A Daemon is known by the socket that takes its commands.
+// A Daemon is known by the socket that takes its commands. It keeps its connection, because the
+// daemon of QEMU 7.2 can crash when a client connects right after another one has left.
 type Daemon struct {
 	Control string
 	Exports string // the socket of the NBD server that its arguments start, if they do
+
+	mu      sync.Mutex
+	monitor *monitor.Monitor // nil before the first command
+}
+
+// connect returns the connection to the daemon, and opens one if there is none or it has ended.
+func (d *Daemon) connect(ctx context.Context) (m *monitor.Monitor, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.monitor == nil || d.monitor.IsClosed() {
+		d.monitor, err = monitor.Dial(ctx, d.Control)
+	}
+	return d.monitor, err
+}
+
+// Disconnect frees the socket, which serves one client at a time. The daemon keeps running.
+func (d *Daemon) Disconnect() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.monitor != nil {
+		d.monitor.Close()
+	}
 }
 
 // removeSockets removes what a daemon has left: being confined, it cannot do that itself.
-func (d Daemon) removeSockets() error {
+func (d *Daemon) removeSockets() error {
 	for _, socket := range []string{d.Control, d.Exports} {
 		if err := os.Remove(socket); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
@@ -49,7 +73,7 @@ func (d Daemon) removeSockets() error {
 
 // Start starts a daemon with more arguments, which ends with ctx. It returns when all
 // that they name is open. It is confined to the files, and may listen beside its control socket.
-func (d Daemon) Start(ctx context.Context, files confine.Files, args ...string) (err error) {
+func (d *Daemon) Start(ctx context.Context, files confine.Files, args ...string) (err error) {
 	files.Listen = []string{filepath.Dir(d.Control)}
 	for range attempts {
 		if err = d.start(ctx, files, args); !errors.Is(err, errMute) || ctx.Err() != nil {
@@ -59,7 +83,7 @@ func (d Daemon) Start(ctx context.Context, files confine.Files, args ...string) 
 	return err
 }
 
-func (d Daemon) start(ctx context.Context, files confine.Files, args []string) error {
+func (d *Daemon) start(ctx context.Context, files confine.Files, args []string) error {
 	if err := d.removeSockets(); err != nil {
 		return err
 	}
@@ -92,12 +116,11 @@ func (d Daemon) start(ctx context.Context, files confine.Files, args []string) e
 }
 
 // Talk runs one command.
-func (d Daemon) Talk(ctx context.Context, command string, args map[string]any, result any) error {
-	m, err := monitor.Dial(ctx, d.Control)
+func (d *Daemon) Talk(ctx context.Context, command string, args map[string]any, result any) error {
+	m, err := d.connect(ctx)
 	if err != nil {
 		return err
 	}
-	defer m.Close()
 	if args == nil {
 		return m.Run(ctx, command, nil, result)
 	}
@@ -105,21 +128,24 @@ func (d Daemon) Talk(ctx context.Context, command string, args map[string]any, r
 }
 
 // End ends a daemon, if there is one, when it has written all.
-func (d Daemon) End(ctx context.Context) error {
+func (d *Daemon) End(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	defer d.Disconnect()
 	for {
-		m, err := monitor.Dial(ctx, d.Control)
+		m, err := d.connect(ctx)
 		if ctx.Err() != nil {
 			return fmt.Errorf("qemu-storage-daemon: %w", ctx.Err())
 		}
 		if err != nil {
 			return d.removeSockets() // nobody listens there any more
 		}
-		err = m.Run(ctx, "quit", nil, nil)
-		m.Close()
-		if err != nil && !errors.Is(err, monitor.ErrClosed) {
+		if err := m.Run(ctx, "quit", nil, nil); err != nil && !errors.Is(err, monitor.ErrClosed) {
 			return fmt.Errorf("qemu-storage-daemon: %w", err)
+		}
+		select {
+		case <-m.Done(): // the daemon closes its volumes before its monitor
+		case <-ctx.Done():
 		}
 		wait.Pause(ctx, poll)
 	}

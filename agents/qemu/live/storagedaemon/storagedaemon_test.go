@@ -27,3 +27,27 @@ func TestMuteDaemonIsReplaced(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestCommandsShareAConnection(t *testing.T) {
+	if _, err := exec.LookPath("qemu-storage-daemon"); err != nil {
+		t.Skip(err)
+	}
+	dir := t.TempDir()
+	d := Daemon{Control: filepath.Join(dir, "control")}
+	if err := d.Start(t.Context(), confine.Files{Write: []string{dir}}); err != nil {
+		t.Fatal(err)
+	}
+	first := d.monitor
+	if err := d.Talk(t.Context(), "no-such-command", nil, nil); err == nil {
+		t.Error("an unknown command succeeds")
+	}
+	if err := d.Talk(t.Context(), "query-jobs", nil, nil); err != nil || d.monitor != first {
+		t.Errorf("the next command: error %v, a new connection: %t", err, d.monitor != first)
+	}
+	if err := d.End(t.Context()); err != nil {
+		t.Error(err)
+	}
+	if _, err := os.Stat(d.Control); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("the socket after the end: %v, want it removed", err)
+	}
+}
