@@ -20,8 +20,8 @@ import (
 // for each part of a list.
 const patience = 10 * time.Second
 
-// limit is patience, or what a test has instead.
-func (r Realm) limit() time.Duration { return cmp.Or(r.patience, patience) }
+// A dialFunc opens a connection, as net.Dialer.DialContext does.
+type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
 // A connection is one to a server of the realm.
 type connection struct {
@@ -44,7 +44,7 @@ func (r Realm) connect(ctx context.Context) (*connection, error) {
 	}
 	var failed error
 	for _, server := range servers {
-		c, err := r.dial(ctx, server, trust, r.limit()/time.Duration(len(servers)))
+		c, err := r.dial(ctx, server, trust, patience/time.Duration(len(servers)))
 		if err == nil {
 			stop := context.AfterFunc(ctx, func() { c.Close() })
 			return &connection{c, server, func() { stop(); c.Close() }}, nil
@@ -72,7 +72,11 @@ func (r Realm) dial(ctx context.Context, server string, trust *tls.Config, limit
 	}
 	trust = trust.Clone()
 	trust.ServerName = server
-	conn, err := (&net.Dialer{Timeout: limit}).DialContext(ctx, "tcp", net.JoinHostPort(server, cmp.Or(r.Values["port"], port)))
+	dial := r.dialer
+	if dial == nil {
+		dial = (&net.Dialer{Timeout: limit}).DialContext
+	}
+	conn, err := dial(ctx, "tcp", net.JoinHostPort(server, cmp.Or(r.Values["port"], port)))
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +93,6 @@ func (r Realm) dial(ctx context.Context, server string, trust *tls.Config, limit
 	}
 	c := ldap.NewConn(conn, mode == "ldaps")
 	c.Start()
-	c.SetTimeout(limit)
 	if mode == "ldap+starttls" {
 		err = c.StartTLS(trust)
 	}
@@ -97,6 +100,7 @@ func (r Realm) dial(ctx context.Context, server string, trust *tls.Config, limit
 		c.Close()
 		return nil, err
 	}
+	c.SetTimeout(limit) // not before StartTLS: a handshake that outlasts it makes the library wait once more
 	return c, nil
 }
 

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/go-ldap/ldap/v3"
 
@@ -20,11 +19,11 @@ import (
 type Realm struct {
 	Tree string // has the password by which the server is asked
 	access.RealmConfig
-	patience time.Duration
+	dialer dialFunc // replaces the network in tests
 }
 
 // With returns the realm that a definition means.
-func (r Realm) With(c access.RealmConfig) access.Realm { return Realm{r.Tree, c, r.patience} }
+func (r Realm) With(c access.RealmConfig) access.Realm { return Realm{r.Tree, c, r.dialer} }
 
 var errInvalid = errors.New("invalid credentials")
 
@@ -34,7 +33,7 @@ func (r Realm) Authenticate(ctx context.Context, name, password string) error {
 	if password == "" { // which servers take for somebody who wants to stay unknown
 		return errInvalid
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.limit())
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	err := r.bind(ctx, name, password)
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {

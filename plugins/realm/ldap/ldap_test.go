@@ -1,7 +1,9 @@
 package ldap
 
 import (
+	"context"
 	"fmt"
+	"io"
 	"maps"
 	"net"
 	"os"
@@ -9,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"etcpve/agents/access"
@@ -101,37 +104,28 @@ func TestWhatIsWrongIsNamed(t *testing.T) {
 
 // TestAServerThatIsAwayTakesNobodyAlong however far it gets before it falls silent.
 func TestAServerThatIsAwayTakesNobodyAlong(t *testing.T) {
-	const patience = time.Second / 2
-	for mode, says := range map[string]string{
-		"ldap": "", "ldaps": "", "ldap+starttls": "0\x0c\x02\x01\x01x\x07\n\x01\x00\x04\x00\x04\x00", // yes, do
-	} {
-		l, err := net.Listen("tcp", loopback.Address(11).String()+":0")
-		if err != nil {
-			t.Fatal(err)
+	const startTLS = "0\x0c\x02\x01\x01x\x07\n\x01\x00\x04\x00\x04\x00" // the server agrees to it
+	for _, c := range [][2]string{{"ldap", ""}, {"ldaps", ""}, {"ldap+starttls", ""}, {"ldap+starttls", startTLS}} {
+		mode, says := c[0], c[1]
+		dialSilent := func(context.Context, string, string) (net.Conn, error) {
+			client, server := net.Pipe()
+			go func() {
+				if _, err := server.Read(make([]byte, 1<<16)); err == nil && says != "" {
+					_, _ = server.Write([]byte(says))
+				}
+				_, _ = io.Copy(io.Discard, server) // until the client gives up
+			}()
+			return client, nil
 		}
-		defer l.Close()
-		go func() {
-			for {
-				c, err := l.Accept()
-				if err != nil {
-					return
-				}
-				defer c.Close()
-				if _, err := c.Read(make([]byte, 100)); err == nil {
-					_, _ = c.Write([]byte(says))
-				}
-			}
-		}()
-		host, port, _ := net.SplitHostPort(l.Addr().String())
 		for _, kind := range []string{"ldap", "ad"} {
-			c := access.RealmConfig{ID: "corp", Type: kind, Values: map[string]string{"server1": host, "port": port, "mode": mode, "domain": "corp.example", "base_dn": "dc=corp"}}
-			begun := time.Now()
-			err := Realm{patience: patience}.With(c).Authenticate(t.Context(), "ann", "hers")
-			if took := time.Since(begun); err == nil || took < patience/2 || took > 20*patience {
-				t.Errorf("%s, %s: %v after %v", kind, mode, err, took)
-			} else if !strings.Contains(err.Error(), "respond") {
-				t.Errorf("%s, %s: %v", kind, mode, err)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				c := access.RealmConfig{ID: "corp", Type: kind, Values: map[string]string{"server1": "silent", "mode": mode, "domain": "corp.example", "base_dn": "dc=corp"}}
+				begun := time.Now()
+				err := Realm{dialer: dialSilent}.With(c).Authenticate(t.Context(), "ann", "hers")
+				if took := time.Since(begun); err == nil || !strings.Contains(err.Error(), "respond") || took != patience {
+					t.Errorf("%s, %s: got %v after %v, want no response within %v", kind, mode, err, took, patience)
+				}
+			})
 		}
 	}
 }
