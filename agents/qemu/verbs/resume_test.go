@@ -51,6 +51,7 @@ func TestAGuestGoesOnWhenItsStorageHasRoomAgain(t *testing.T) {
 		var stat unix.Stat_t
 		return unix.Stat(path, &stat) == nil && stat.Blocks*512 > 2<<20
 	})
+	n.status(100, "io-error") // or a write that has just failed could stop the guest after the command
 	grow("64m")
 	n.do(Resume, 100)
 	n.status(100, "running")

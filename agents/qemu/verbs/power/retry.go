@@ -30,18 +30,20 @@ func (j Work) retry(ctx context.Context) error {
 	if err := j.VM.Command(ctx, j.VMID, "cont", nil, nil); err != nil {
 		return err
 	}
-	for end := time.Now().Add(steady); time.Now().Before(end); {
+	for end := time.Now().Add(steady); ; {
+		isLast := time.Now().After(end) // a busy node may have looked only before the guest wrote
 		switch status, err := j.VM.Status(ctx, j.VMID); {
 		case err != nil:
 			return err
 		case status == ioError:
 			return j.unmended(ctx)
+		case isLast:
+			return nil
 		}
 		if err := wait.Sleep(ctx, glance); err != nil {
 			return err
 		}
 	}
-	return nil
 }
 
 // unmended says which disks still cannot take what the guest writes.
