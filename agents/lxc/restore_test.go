@@ -78,7 +78,7 @@ func (n *backupNode) volume(disk, shift int, fill func(dir string)) string {
 	name := fmt.Sprintf("%d/vm-%[1]d-disk-%d.raw", n.vmid, disk)
 	dir := n.TempDir()
 	n.sh(`mkdir -p "${1%/*}"; mkfs.ext4 -q -b 4096 -I 256 -E root_owner=$3:$3 "$1" 128M; mount -o loop "$1" "$2"`, filepath.Join(n.images, "images", name), dir, strconv.Itoa(shift))
-	defer n.sh(`umount "$1"`, dir)
+	defer n.sh(`umount "$1"; rmdir "$1"`, dir) // rmdir also unmounts the copies in namespaces that other tests have made meanwhile
 	fill(dir)
 	return "local:" + name + ",size=128M"
 }

@@ -43,6 +43,7 @@ func TestAFileOfAShareHasOneDeviceWithoutACache(t *testing.T) {
 	}
 	for _, at := range places {
 		must(unix.Unmount(at, 0))
+		must(os.Remove(at)) // which also unmounts the copies in namespaces that other tests have made meanwhile
 	}
 	for end := time.Now().Add(time.Minute); Has(image); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {

@@ -106,6 +106,7 @@ func TestDisksAreInitializedAndWiped(t *testing.T) {
 	mounted := look()
 	do(wipeTask, "is mounted")
 	run("", "umount", at)
+	tree.Must(os.Remove(at)) // which also unmounts the copies in namespaces that other tests have made meanwhile
 	if len(mounted) != 1 || mounted[0].Mounted != 1 || mounted[0].Used != "ext4" {
 		t.Errorf("mounted: %+v", mounted)
 	}
