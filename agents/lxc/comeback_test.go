@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
+	"regexp"
 	"syscall"
 	"testing"
 
@@ -16,17 +16,20 @@ import (
 // well, and loses what holds it.
 func TestAProgramComesBackByItsPolicy(t *testing.T) {
 	n := newNode(t)
-	conf := "ostype: unmanaged\nmemory: 64\nunprivileged: 1\nrootfs: " + n.busybox("box", true) + "\n"
-	n.conf(conf + "restart: on-failure\nentrypoint: sh -c 'echo run; [ -e /etc/was ] && exit 0; touch /etc/was; exit 3'\n")
+	root := n.busybox("box", true)
+	conf := "ostype: unmanaged\nmemory: 64\nunprivileged: 1\nrootfs: " + root + "\n"
+	// The reason is shown only until the next start, so the program fails until the test has seen it.
+	n.conf(conf + "restart: on-failure\nentrypoint: sh -c '[ -e /etc/seen ] && echo done && exit 0; echo failed; exit 3'\n")
 	n.power(power.Running)
 	n.await("reason: its init process exited with status 3")
+	n.must(os.WriteFile(filepath.Join(root, "etc/seen"), nil, 0o644))
 	n.until("it is off for good", func() bool {
 		text, err := os.ReadFile(power.Path(n.tree, n.vmid))
 		return err == nil && string(text) == "stopped\n"
 	})
 	n.await("guest: stopped")
 	printed, err := os.ReadFile(filepath.Join(n.run, "output", fmt.Sprintf("%d.log", n.vmid)))
-	if err != nil || strings.Count(string(printed), "run") != 2 {
+	if err != nil || !regexp.MustCompile(`^(failed\s+)+done\s+$`).Match(printed) {
 		t.Errorf("it printed %q, %v", printed, err)
 	}
 

@@ -13,7 +13,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/host"
@@ -210,15 +209,9 @@ func (n *node) status() string {
 // await waits until the agent says something.
 func (n *node) await(what string) string {
 	n.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(10 * time.Millisecond) {
-		status := n.status()
-		if strings.Contains(status, what) {
-			return status
-		}
-		if time.Now().After(deadline) {
-			n.Fatalf("the status never says %q:\n%s", what, status)
-		}
-	}
+	var status string
+	await.Contains(n, "the status", func() string { status = n.status(); return status }, what)
+	return status
 }
 
 func (n *node) record() record.Record {
@@ -239,10 +232,19 @@ func (n *node) in(argv ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
+// awaitBoot waits until init has begun its work: before that, the kernel drops the signals for it.
+// It removes the sign of that for the next boot.
+func (n *node) awaitBoot() {
+	n.Helper()
+	n.until("init has started", func() bool { return n.in("ls", "/run") == "booted" })
+	n.in("busybox", "rm", "/run/booted")
+}
+
 // halt runs reboot or poweroff in the container. Init then sends SIGTERM to all processes, which
 // may reach the command before it has exited.
 func (n *node) halt(command string) {
 	n.Helper()
+	n.awaitBoot()
 	n.in("sh", "-c", "trap '' TERM; exec "+command)
 }
 
@@ -297,6 +299,7 @@ func TestEndsOfAContainer(t *testing.T) {
 	}
 
 	first = n.record()
+	n.awaitBoot()
 	n.must(host.Proc.Signal(first.Holder, syscall.SIGKILL))
 	n.await("guest: crashed")
 	n.power(power.Running)

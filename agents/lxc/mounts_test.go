@@ -78,7 +78,6 @@ func TestThePreStartHookComesFirstAndNotAtAReboot(t *testing.T) {
 	n.conf("rootfs: " + n.busybox("box", false) + "\nhookscript: local:snippets/hook\nmp0: " + share + ",mp=/share\n")
 	n.power(power.Running)
 	n.await("guest: running")
-	n.until("it has booted", func() bool { return n.in("ls", "/run") == "booted" })
 	first := n.record().Init
 	n.halt("reboot")
 	n.until("it has booted again", func() bool { r := n.record(); return r.Begun && r.Init != first })

@@ -23,7 +23,7 @@ func TestDiscardLetsQEMUCloseItsDisks(t *testing.T) {
 		n.must(err)
 		return strings.Contains(string(info), `"dirty-flag": true`)
 	}
-	n.conf(append(small, "scsi0: "+volume)...)
+	n.conf(append(small, "scsi0: "+volume+",cache=unsafe")...) // a flush to a busy disk can outlast quitWait
 	n.power(power.Running)
 	n.begin()
 	n.awaitStatus("guest", "running")

@@ -34,6 +34,7 @@ import (
 	nodemethods "etcpve/agents/node/methods"
 	"etcpve/agents/rest/resttest"
 	"etcpve/cfs/format/view"
+	"etcpve/fixtures/await"
 )
 
 func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
@@ -104,15 +105,14 @@ zone:
 	}
 	t.Cleanup(func() { _ = server.Process.Kill(); _ = server.Wait() })
 	address = fmt.Sprintf("127.0.0.1:%d", port)
-	for end := time.Now().Add(30 * time.Second); ; time.Sleep(20 * time.Millisecond) {
-		if c, err := net.Dial("tcp", address); err == nil {
-			c.Close()
-			return address
+	await.Until(t, "Knot DNS", func() error {
+		c, err := net.Dial("tcp", address)
+		if err != nil {
+			return err
 		}
-		if time.Now().After(end) {
-			t.Fatal("Knot DNS does not begin")
-		}
-	}
+		return c.Close()
+	})
+	return address
 }
 
 // authority is Let's Encrypt's own server for tests. It asks names for names, and port for
@@ -182,16 +182,16 @@ func (r *rig) do(verb, path, form string) {
 	if err := json.Unmarshal([]byte(body), &answer); err != nil || status != 200 {
 		r.Fatalf("%s %s: %d %s", verb, path, status, body)
 	}
-	for end := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
-		f, err := task.Named(r.Tree.Dir, "n1", answer.Data)
+	var f task.File
+	await.True(r, "the end of "+answer.Data, func() bool {
+		var err error
+		f, err = task.Named(r.Tree.Dir, "n1", answer.Data)
 		r.Must(err)
-		if f.Status == "OK" {
-			return
-		}
-		if f.Status != "" || time.Now().After(end) {
-			log, _ := task.ReadLog(r.Logs, f.UPID)
-			r.Fatalf("%s %s: %q\n%s", verb, path, f.Status, log)
-		}
+		return f.Status != ""
+	})
+	if f.Status != "OK" {
+		log, _ := task.ReadLog(r.Logs, f.UPID)
+		r.Fatalf("%s %s: %q\n%s", verb, path, f.Status, log)
 	}
 }
 

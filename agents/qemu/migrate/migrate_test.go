@@ -51,9 +51,7 @@ func TestStoppedVMMovesWithItsDisks(t *testing.T) {
 	if left := c.volumes(1, "local", "other"); left != nil {
 		t.Errorf("left behind: %q", left)
 	}
-	if task := c.file(2, Tunnel); !strings.Contains(task, "\nstatus: OK\n") {
-		t.Errorf("the other node's task:\n%s", task)
-	}
+	c.until("the good end of the other node's task", func() bool { return strings.Contains(c.file(2, Tunnel), "\nstatus: OK\n") })
 
 	// And back, where a name is taken by now.
 	c.volume("other", "raw", "foreign")
@@ -117,14 +115,21 @@ func TestFailureOnTheOtherNodeUndoesAll(t *testing.T) {
 	c := newCluster(t)
 	first, second := c.volume("local", "raw", "one"), c.volume("local", "raw", "two")
 	c.vm("scsi0: "+first, "scsi1: "+second)
-	c.drop(1, Migrate, "target", "n2", "bwlimit", "4096")
+	// At this rate the first disk takes a second, and the second one lasts for a minute.
+	const limit = 128 << 10
+	path, err := c.place(1).Catalog.Path(first)
+	c.must(errors.Join(err, os.Truncate(path, limit)))
+	c.drop(1, Migrate, "target", "n2", "bwlimit", fmt.Sprint(limit>>10))
 	c.until("the second disk", func() bool { return strings.Contains(c.file(2, Tunnel), "vm-100-disk-1.raw: made\n") })
 	c.until("the end", func() bool {
 		c.stop(2, Tunnel)
 		return strings.Contains(c.file(1, Migrate), "\nstatus: migration aborted: ")
 	})
 	c.here(1, "scsi0: "+first, "scsi1: "+second)
-	c.holds(1, first, "one")
+	if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, content("one")[:limit]) {
+		t.Errorf("the first disk has changed: %v", err)
+	}
+	c.holds(1, second, "two")
 	c.until("nothing is left", func() bool { return c.volumes(2, "local", "other") == nil })
 }
 

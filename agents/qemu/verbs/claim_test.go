@@ -22,8 +22,8 @@ func TestCrashBetweenTwoAllocations(t *testing.T) {
 			n.end()
 			t.Setenv(dieEnv, m)
 			died := n.spawnMortal()
-			// The copy takes 12 s, in which the other one comes.
-			n.drop(ImportDisk, 100, "source", "local:100/vm-100-disk-0.raw", "storage", "other", "bwlimit", "4096")
+			// The copy would take over ten minutes, in which the other one comes.
+			n.drop(ImportDisk, 100, "source", "local:100/vm-100-disk-0.raw", "storage", "other", "bwlimit", "64")
 			n.until("the first volume", func() bool { return len(n.names("other")) == 1 })
 			n.drop(Configure, 100, "scsi1", "other:0.01")
 			<-died

@@ -26,6 +26,7 @@ import (
 	"etcpve/agents/qemu/prepare/storages"
 	"etcpve/agents/storage"
 	"etcpve/cfs/layout"
+	"etcpve/fixtures/await"
 )
 
 // A scene is a directory laid out like the cluster file system, with the agents
@@ -276,15 +277,10 @@ func (n *scene) shell(vmid uint32, line, want string) {
 
 func (n *scene) status(vmid uint32, want string) {
 	n.Helper()
-	deadline := time.Now().Add(3 * time.Minute)
-	for {
-		got, err := n.Status(n.Context(), vmid)
-		if got == want {
-			return
+	await.Poller{Interval: 20 * time.Millisecond}.Until(n, fmt.Sprint("the status of VM ", vmid), func() error {
+		if got, err := n.Status(n.Context(), vmid); got != want {
+			return fmt.Errorf("it is %s, want %s (%v)", got, want, err)
 		}
-		if time.Now().After(deadline) {
-			n.Fatalf("VM %d is %s, want %s (%v)", vmid, got, want, err)
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
+		return nil
+	})
 }

@@ -138,16 +138,15 @@ func TestBackupsAreChecked(t *testing.T) {
 	tree.Must(host.Finish(t.Context(), ""))
 	verified := func(state string) {
 		t.Helper()
-		s.Want([][3]string{{"POST /etcpve/nodes/n1/storage/two/check", `"UPID:n1:`, `null,"message":"Permission check failed`}})
-		for late := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
-			all, err := c.List(t.Context(), "two", "backup", 0)
-			tree.Must(err)
-			if len(all) == 1 && all[0].Verified == state {
-				return
-			}
-			if time.Now().After(late) {
-				t.Fatalf("%+v is not %s", all, state)
-			}
+		const check = "/etcpve/nodes/n1/storage/two/check"
+		s.Want([][3]string{{"POST " + check, "", `null,"message":"Permission check failed`}})
+		_, body := s.Ask("POST", "/api2/json"+check, resttest.Root, nil)
+		if !strings.Contains(body, `"UPID:n1:`) {
+			t.Fatalf("got %s, want a task", body)
+		}
+		result := await(t, tree, body)
+		if all, err := c.List(t.Context(), "two", "backup", 0); err != nil || len(all) != 1 || all[0].Verified != state {
+			t.Fatalf("got %+v, %v after a task that ended with %q; want it %s", all, err, result, state)
 		}
 	}
 	verified("ok")

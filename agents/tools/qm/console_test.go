@@ -26,6 +26,7 @@ import (
 	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/prepare/storages"
 	"etcpve/cfs/layout/draft"
+	"etcpve/fixtures/await"
 )
 
 // echo is a boot sector that sends what comes in by its serial port back, and
@@ -334,9 +335,7 @@ func (p Node) testList(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 	for line, want := range map[string]string{"list": " running ", "list --full": " paused ", "status 300": "status: paused\n0"} {
-		if got := p.qm(t, line); !strings.Contains(got, want) {
-			t.Errorf("qm %s: %q, want %q", line, got, want)
-		}
+		await.Contains(t, "qm "+line, func() string { return p.qm(t, line) }, want) // a QEMU that is slow to answer is shown as running
 	}
 	if got := p.qm(t, "resume 300"); got != "0" {
 		t.Errorf("%q", got)
@@ -351,15 +350,11 @@ func (p Node) testFigures(t *testing.T) {
 	must(t, os.MkdirAll(dir, 0o755))
 	must(t, os.WriteFile(filepath.Join(dir, "rx_bytes"), []byte("7\n"), 0o644))
 	must(t, os.WriteFile(filepath.Join(dir, "tx_bytes"), []byte("5\n"), 0o644))
-	got := p.qm(t, "status 300 --verbose")
-	for _, line := range []string{
+	var got string
+	await.Contains(t, "the figures", func() string { got = p.qm(t, "status 300 --verbose"); return got }, // QEMU may be too slow for some
 		"balloon: 33554432\n", "ballooninfo:\n\tactual: 33554432\n", "balloon_min: 16777216\n", "blockstat:\n\tide0:\n\t\t", "rd_operations: ", "maxmem: 33554432\n",
 		"netin: 5\n", "netout: 7\n", "nics:\n\ttap300i0:\n\t\tnetin: 5\n\t\tnetout: 7\n", "qmpstatus: running\n", "running-machine: pc-i440fx-", "serial: 1\n", "vmid: 300\n",
-	} {
-		if !strings.Contains(got, line) {
-			t.Errorf("no %q in\n%s", line, got)
-		}
-	}
+	)
 	var read int64
 	_, rest, _ := strings.Cut(got, "\ndiskread: ")
 	if _, err := fmt.Sscan(rest, &read); err != nil || read < 512 {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/machine/cmdline"
 )
 
@@ -96,7 +97,12 @@ func TestProgramsInAGuestAreWaitedForOrNot(t *testing.T) {
 			t.Fatalf("%q", got)
 		}
 	}
-	if got := p.qm(t, "guest exec 101 --timeout 1 -- sleep 3"); !strings.Contains(got, "\"pid\" : ") || !strings.Contains(got, "timeout reached, returning pid\n") {
+	// The program waits for a lock, and ends when the test gives it up.
+	lock := filepath.Join(t.TempDir(), "lock")
+	release, err := host.Flock(t.Context(), lock)
+	must(t, err)
+	defer release()
+	if got := p.qm(t, "guest exec 101 --timeout 1 -- flock "+lock+" true"); !strings.Contains(got, "\"pid\" : ") || !strings.Contains(got, "timeout reached, returning pid\n") {
 		t.Errorf("%q", got)
 	}
 }

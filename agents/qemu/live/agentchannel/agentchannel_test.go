@@ -7,10 +7,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 	"unicode/utf8"
 )
@@ -124,8 +126,16 @@ func TestSilenceIsNoAgent(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	began := time.Now()
-	if _, err := Dial(t.Context(), socket); !errors.Is(err, ErrAbsent) || time.Since(began) > syncWait+10*time.Second {
-		t.Errorf("%v after %s", err, time.Since(began))
+	if _, err := Dial(t.Context(), socket); !errors.Is(err, ErrAbsent) {
+		t.Errorf("got %v from a mute socket, want ErrAbsent", err)
 	}
+	synctest.Test(t, func(t *testing.T) {
+		conn, mute := net.Pipe()
+		defer conn.Close()
+		go func() { _, _ = io.Copy(io.Discard, mute) }()
+		c, began := &Channel{conn: conn, in: bufio.NewReader(conn)}, time.Now()
+		if err := c.sync(t.Context()); !errors.Is(err, ErrAbsent) || time.Since(began) != syncWait {
+			t.Errorf("got %v after %s, want ErrAbsent after %s", err, time.Since(began), syncWait)
+		}
+	})
 }

@@ -70,11 +70,12 @@ func TestGarbage(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.age(t, 30*time.Hour)
+	began := time.Now().Add(-time.Second) // the kernel's clock for files lags a little
 	s.collect(t)
 	if s.has(one) || !s.has(two) || !s.has(three) {
 		t.Errorf("left are %v %v %v, not just those of the backup that is there", s.has(one), s.has(two), s.has(three))
 	}
-	if time.Since(s.Collected()) > time.Minute {
+	if s.Collected().Before(began) || s.Collected().After(time.Now()) {
 		t.Errorf("collected at %v", s.Collected())
 	}
 	if dirs, err := os.ReadDir(filepath.Join(s.dir, chunks)); err != nil || len(dirs) != 1<<16 {

@@ -13,11 +13,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"etcpve/agents/kit/endpoint"
 	"etcpve/agents/storage/datastore/blob"
 	"etcpve/agents/storage/datastore/index"
+	"etcpve/fixtures/await"
 )
 
 // A session speaks the protocol word by word.
@@ -205,14 +205,7 @@ func TestABrokenBackup(t *testing.T) {
 		t.Errorf("two backups of a group at once: %v", err)
 	}
 	s.Close()
-	for end := time.Now().Add(20 * time.Second); ; time.Sleep(20 * time.Millisecond) {
-		if _, err = server.begin("backup", second); err == nil || time.Now().After(end) {
-			break
-		}
-	}
-	if err != nil {
-		t.Error(err)
-	}
+	await.Until(t, "a free group", func() error { _, err := server.begin("backup", second); return err })
 }
 
 // TestWhatAReaderMayRead: chunks of indexes that were read, and no others.
