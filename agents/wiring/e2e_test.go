@@ -119,13 +119,13 @@ func (n *node) must(err error) {
 	}
 }
 
-// patience is how long a test waits for what is bound to come: guests are emulated, and
-// the machine may be busy.
+// patience is how long a test waits for what is bound to come: the machine may be busy. It is too
+// short for the boot of an emulated guest.
 const patience = 3 * time.Minute
 
 func (n *node) await(what string, ok func() bool) {
 	n.Helper()
-	await.Poller{Timeout: patience, Interval: 20 * time.Millisecond, State: n.statusText}.True(n, what, ok)
+	await.Poller{Interval: 20 * time.Millisecond, State: n.statusText}.True(n, what, ok)
 }
 
 // begin starts the agents of VMs and tasks in a process of their own. That of

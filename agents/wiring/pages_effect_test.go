@@ -242,7 +242,7 @@ func (v *visitor) keepsTheShell() {
 		var closeWindow func()
 		popup.at, closeWindow = browser.NewContext(v.at, browser.WithTargetID(id))
 		defer closeWindow()
-	case <-time.After(time.Minute):
+	case <-time.After(patience):
 		v.Fatal("no window has opened")
 	}
 	popup.shell("echo new$((6*7))", "new42")

@@ -40,12 +40,15 @@ func TestWaysIntoThePages(t *testing.T) {
 	keys, err := browser.Run(v.at, browser.Evaluate[string](`document.querySelector("dialog pre").textContent`))
 	v.must(err)
 	v.press("Close")
-	for kind, code := range map[string]string{"webauthn": "", "totp": v.code(secret, "30 seconds"), "recovery": strings.Fields(keys)[3]} {
+	for kind, code := range map[string]string{"webauthn": "", "totp": "", "recovery": strings.Fields(keys)[3]} {
 		v.press(visitorName)
 		v.press("Log out")
 		v.signIn(visitorName)
 		v.says("Second factor")
 		v.set("kind", kind)
+		if kind == "totp" { // only now, because it expires
+			code = v.code(secret, "30 seconds")
+		}
 		if code != "" {
 			v.set("code", code)
 		}

@@ -82,10 +82,12 @@ func (v *visitor) addUser(name, path, role string) {
 	}
 }
 
-// open starts the browser, which resolves no name but localhost.
+// open starts the browser, which resolves no name but localhost. Its profile is left to the library,
+// which ends the helper processes that still write there before it removes the directory.
 func (v *visitor) open(address string) {
 	v.Helper()
-	flags := append(browser.DefaultExecAllocatorOptions[:], browser.ExecPath("chromium"), browser.UserDataDir(v.TempDir()), browser.IgnoreCertErrors,
+	flags := append(browser.DefaultExecAllocatorOptions[:], browser.ExecPath("chromium"), browser.IgnoreCertErrors,
+		browser.StartTimeout(patience), browser.WSURLReadTimeout(patience),
 		browser.NoSandbox, // with which Chromium does not run as root
 		browser.DisableGPU, browser.WindowSize(1440, 900), browser.Flag("disable-quic", true), browser.Flag("disable-component-update", true),
 		browser.Flag("no-proxy-server", true), browser.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.0.0.1"))
@@ -149,7 +151,7 @@ func (v *visitor) read(name string) string {
 
 func (v *visitor) await(what string, ok func() bool) {
 	v.Helper()
-	await.Poller{Timeout: patience, Interval: 20 * time.Millisecond, State: v.text}.True(v, what, ok)
+	await.Poller{Interval: 20 * time.Millisecond, State: v.text}.True(v, what, ok)
 }
 
 // saved waits until a file has a text, and no lock.
