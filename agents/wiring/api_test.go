@@ -12,6 +12,7 @@ import (
 
 	"etcpve/agents/kit/task"
 	"etcpve/agents/rest/resttest"
+	"etcpve/fixtures/await"
 )
 
 // An api is what somebody has who knows a node by its API only.
@@ -53,11 +54,14 @@ func (a *api) plans() {
 	a.Helper()
 	text, err := os.ReadFile(filepath.Join(a.tree, example))
 	a.must(err)
-	status, body := a.Ask("POST", "/api2/json/etcpve/plan", a.headers, url.Values{"path": {example}, "text": {string(text) + "scsi5: none,media=cdrom\nballoon: 200\ncores: 2\n"}})
-	a.Logf("%d %s", status, body)
-	if status != 200 || !strings.Contains(body, "balloon") || !strings.Contains(body, `"key":"cores"`) {
-		a.Errorf("%d %s", status, body)
-	}
+	form := url.Values{"path": {example}, "text": {string(text) + "scsi5: none,media=cdrom\nballoon: 200\ncores: 2\n"}}
+	await.Contains(a, "the plan", func() string { // which is unknown while QEMU is slow to answer
+		status, body := a.Ask("POST", "/api2/json/etcpve/plan", a.headers, form)
+		if status != 200 {
+			a.Fatalf("%d %s", status, body)
+		}
+		return body
+	}, "balloon", `"key":"cores"`)
 }
 
 // TestLifeOfAVMThroughTheAPI: real agents, a real guest, and nobody but the API.
@@ -127,10 +131,10 @@ func TestLifeOfAVMThroughTheAPI(t *testing.T) {
 	}
 	a.do("POST", "/100/clone", "newid=101&name=copy&snapname=before")
 	a.do("POST", "/100/status/suspend", "")
-	a.ask("GET", "/100/status/current", "", &status)
-	if status.QMPStatus != "paused" {
-		t.Errorf("%+v", status)
-	}
+	await.Equal(t, "the status", func() string { // a QEMU that is slow to answer is shown as running
+		a.ask("GET", "/100/status/current", "", &status)
+		return status.QMPStatus
+	}, "paused")
 	a.do("POST", "/100/status/resume", "")
 	a.do("POST", "/100/status/shutdown", "timeout=120&forceStop=1")
 	a.do("DELETE", "/101", "")
