@@ -3,23 +3,44 @@ package membership
 import (
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"etcpve/fixtures/await"
 	"etcpve/fixtures/long"
 )
 
 // witness is a carrier that notes when news has come.
 type witness struct {
-	mu   sync.Mutex // guards seen
-	seen map[string]time.Time
+	mu     sync.Mutex // guards what follows
+	seen   map[string]time.Time
+	merged map[string]bool // what exchanges of states have brought
 }
 
-func (w *witness) State() []byte { return nil }
-func (w *witness) Merge([]byte)  {}
+func (w *witness) State() []byte {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return []byte(strings.Join(slices.Collect(maps.Keys(w.seen)), "\n"))
+}
+
+func (w *witness) Merge(state []byte) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for body := range strings.SplitSeq(string(state), "\n") {
+		w.merged[body] = true
+	}
+}
+
+func (w *witness) knows(body string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.merged[body] || !w.seen[body].IsZero()
+}
 
 func (w *witness) News(body []byte) (string, bool) {
 	w.mu.Lock()
@@ -43,7 +64,7 @@ func crowd(t *testing.T, size int) (nodes []*Gossip, witnesses []*witness) {
 	network := &air{stations: map[string]*station{}}
 	for i := range size {
 		name := fmt.Sprint("n", i)
-		w := &witness{seen: map[string]time.Time{}}
+		w := &witness{seen: map[string]time.Time{}, merged: map[string]bool{}}
 		g, err := Start(Config{
 			Node: name, Key: key, Timing: LAN(), Log: slog.New(slog.DiscardHandler),
 			Allowed: func(string) bool { return true }, transport: network.station(),
@@ -79,32 +100,54 @@ func disperse(t *testing.T, nodes []*Gossip) {
 	time.Sleep(time.Minute)
 }
 
-// TestNewsReachesMoreNodesThanItsSenderTells counts on those who hear it first:
-// a sender alone tells it some times only, however many nodes there are.
+// TestNewsReachesMoreNodesThanItsSenderTells counts on those who hear it first: a sender alone tells it
+// eight times only. All choose their listeners at random, so once in some hundred runs a node is
+// left out, and learns the news from an exchange of states.
 func TestNewsReachesMoreNodesThanItsSenderTells(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes, witnesses := crowd(t, 24)
-		begun := time.Now()
+		defer disperse(t, nodes)
+		var items []string
 		for i := range 20 {
-			body := fmt.Sprint("item ", i)
-			if err := nodes[0].Spread(body, []byte(body)); err != nil {
+			items = append(items, fmt.Sprint("item ", i))
+			if err := nodes[0].Spread(items[i], []byte(items[i])); err != nil {
 				t.Fatal(err)
 			}
 		}
 		time.Sleep(5 * time.Second)
-		var last time.Duration
-		for k, w := range witnesses[1:] {
-			for i := range 20 {
-				at := w.when(fmt.Sprint("item ", i))
-				if at.IsZero() {
-					t.Errorf("item %d did not reach node %d", i, k+1)
-				}
-				last = max(last, at.Sub(begun))
+		for _, item := range items {
+			leftOut := slices.DeleteFunc(slices.Clone(witnesses[1:]), func(w *witness) bool { return !w.when(item).IsZero() })
+			if len(leftOut) > 2 {
+				t.Fatalf("%s did not reach %d nodes, want 2 at most", item, len(leftOut))
+			}
+			for _, w := range leftOut {
+				await.True(t, item+" comes with a state", func() bool { return w.knows(item) })
 			}
 		}
-		t.Logf("%d nodes have all news after %v", len(nodes), last)
-		disperse(t, nodes)
 	})
+}
+
+// TestADeadNodeIsMissedWithinThreeSeconds takes the median, because nodes probe each other in a random order.
+func TestADeadNodeIsMissedWithinThreeSeconds(t *testing.T) {
+	var took []time.Duration
+	for range 11 {
+		synctest.Test(t, func(t *testing.T) {
+			nodes, _ := crowd(t, 7)
+			defer disperse(t, nodes[1:])
+			if err := nodes[0].list.Shutdown(); err != nil { // no good-bye, as in a crash
+				t.Fatal(err)
+			}
+			died := time.Now()
+			for _, g := range nodes[1:] {
+				await.Equal(t, g.config.Node+" misses the dead node", g.count, 6)
+			}
+			took = append(took, time.Since(died))
+		})
+	}
+	if slices.Sort(took); !t.Failed() && (took[len(took)/2] > 3*time.Second || slices.Max(took) > 10*time.Second) {
+		t.Errorf("all nodes miss a dead one after %v, want a median of 3 s at most, and none above 10 s", took)
+	}
+	t.Log(took)
 }
 
 // TestNewsReachesACrowd measures how long news of one node takes to reach 50 and 200.
