@@ -18,9 +18,12 @@ import (
 	"etcpve/cfs/layout/statefile"
 )
 
-// substituteWait is the least time the substitute of a watchdog waits, so that a
-// busy machine does not fence itself in tests.
-const substituteWait = 3 * time.Second
+// substituteWait returns how long the substitute of a watchdog waits to be fed: as long as a device.
+// On the faster clocks of tests, it waits for all that the default lease allows, so that a busy machine
+// does not fence itself.
+func substituteWait(c clock) time.Duration {
+	return min(ha.DeviceTimeout, c.of(time.Duration(ha.DefaultLease)*time.Second*5/6-fence.Patience))
+}
 
 // socket is where the watchdog service listens. The agent of earlier releases removes watchdog.sock
 // when it ends, which may be after the service has started.
@@ -111,7 +114,7 @@ func (w *Watchdog) multiplexer() (mux *fence.Mux, fenced <-chan struct{}, err er
 		mux = fence.New(w.device, w.ledger(), w.Log)
 	case errors.Is(err, fs.ErrNotExist):
 		w.Log.Warn("no watchdog device: HA runs unfenced; a node that loses the cluster kills its HA guests itself, but cannot do so if its kernel or the watchdog service hangs", "path", w.Device)
-		substitute := fence.NewSubstitute(max(clock.of(10*time.Second), substituteWait), w.killGuarded)
+		substitute := fence.NewSubstitute(substituteWait(clock), w.killGuarded)
 		mux, fenced = fence.New(substitute, w.ledger(), w.Log), substitute.Bitten()
 		if mux.IsArmed() {
 			substitute.Start()
