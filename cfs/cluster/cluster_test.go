@@ -25,6 +25,7 @@ import (
 	"etcpve/cfs/tree"
 	"etcpve/fixtures/await"
 	"etcpve/fixtures/loopback"
+	"etcpve/fixtures/memory"
 )
 
 // A machine is one node of a test, on a loopback address of its own: everything
@@ -60,10 +61,10 @@ const patience = 2 * time.Minute
 // port is where all nodes listen, each on its own address. The next one is for gossip.
 const port = 5407
 
-// newMachine makes node n without starting it.
+// newMachine makes node n without starting it. Its disk is in memory: one that stalls would cost it the quorum.
 func newMachine(t testing.TB, n byte) *machine {
 	t.Helper()
-	m := &machine{t: t, name: fmt.Sprintf("n%d", n), ip: loopback.Address(n), dir: t.TempDir()}
+	m := &machine{t: t, name: fmt.Sprintf("n%d", n), ip: loopback.Address(n), dir: memory.Dir(t)}
 	t.Cleanup(m.stop)
 	return m
 }

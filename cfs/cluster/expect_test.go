@@ -17,6 +17,9 @@ func TestFewerVotesAreExpected(t *testing.T) {
 		want := 3 + 2*i // an even number votes no better
 		a.eventually("having the votes", a.votes(want))
 	}
+	for _, m := range []*machine{a, b} {
+		m.eventually("seeing all five vote", func() bool { return m.votes(5)() && len(m.cluster.Alive()) == 5 })
+	}
 	expect := func(m *machine, n uint32, want string) {
 		t.Helper()
 		err := m.cluster.Expect(t.Context(), n)

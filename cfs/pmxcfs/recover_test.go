@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"etcpve/fixtures/memory"
 )
 
 // TestASmallerTreeIsNotShown kills a single node and harms what it has left.
@@ -24,6 +26,7 @@ func TestASmallerTreeIsNotShown(t *testing.T) {
 	} {
 		t.Run(m.name, func(t *testing.T) {
 			n := newNode(t)
+			n.db = filepath.Join(memory.Dir(t), "config.db") // while a disk stalls, a checkpoint would empty the log
 			n.start()
 			for i := range files {
 				if err := os.WriteFile(n.path(fmt.Sprint(i)), []byte("text"), 0o640); err != nil {

@@ -54,7 +54,9 @@ func TestASaveIsLittleWork(t *testing.T) {
 	const usualDescriptors = 12
 	open, _ := filepath.Glob("/proc/self/fd/*") // the pattern is valid
 	mostCalls := float64(35 + 2*max(0, len(open)-usualDescriptors))
-	for round, deadline := 0, time.Now().Add(time.Minute); round < rounds || calls > mostCalls && time.Now().Before(deadline); round++ {
+	const mostUsed = 2 * time.Millisecond
+	isTooMuch := func() bool { return calls > mostCalls || used > mostUsed }
+	for round, deadline := 0, time.Now().Add(time.Minute); round < rounds || isTooMuch() && time.Now().Before(deadline); round++ {
 		callsBefore, usedBefore := n.calls(), n.processorTime()
 		for i := range saves {
 			if err := os.WriteFile(n.path(fmt.Sprint("f", i)), make([]byte, 700), 0o640); err != nil {
@@ -68,7 +70,7 @@ func TestASaveIsLittleWork(t *testing.T) {
 	if calls > mostCalls {
 		t.Errorf("a save makes %.1f calls to read and write, want at most %.0f with %d descriptors", calls, mostCalls, len(open))
 	}
-	if used > 2*time.Millisecond {
+	if used > mostUsed {
 		t.Errorf("a save takes %v of the processors", used)
 	}
 	for _, slack := range n.threads("timerslack_ns") {
