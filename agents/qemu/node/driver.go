@@ -38,16 +38,21 @@ func (p Node) Become(ctx context.Context, vmid uint32, s power.State, limit time
 		return err
 	}
 	err = p.Await(ctx, vmid, since, limit, func(status string) bool {
-		if status == "prelaunch" && wanted == "running" { // with "freeze: 1" that is all a start does
-			r, _, err := p.Record(vmid)
-			return err == nil && r.Config.Bool("freeze", false)
-		}
-		return status == wanted
+		return status == wanted || wanted == "running" && p.IsStarted(vmid, status)
 	})
 	if after, _, _ := p.Record(vmid); err == nil && s == power.Running && after.Process != before.Process {
 		p.LogWarnings(vmid)
 	}
 	return err
+}
+
+// IsStarted reports whether a start has ended when a VM has this status. With "freeze: 1" its CPUs stay halted.
+func (p Node) IsStarted(vmid uint32, status string) bool {
+	if status != "prelaunch" {
+		return status == "running"
+	}
+	r, _, err := p.Record(vmid)
+	return err == nil && r.Config.Bool("freeze", false)
 }
 
 // LogWarnings tells the task about the warnings of a VM that it has started.

@@ -252,3 +252,12 @@ func TestAFrozenVMStartsAndWaitsForResume(t *testing.T) {
 	n.do(Resume, 100)
 	n.status(100, "running")
 }
+
+func TestARollbackOfAFrozenVMEnds(t *testing.T) {
+	n := newNode(t)
+	n.do(Create, 100, blank("freeze", "1", "scsi0", "local:0.0625,format=qcow2")...)
+	n.do(Start, 100)
+	n.do(Snapshot, 100, "snapname", "frozen", "vmstate", "1")
+	n.do(Rollback, 100, "snapname", "frozen")
+	n.status(100, "prelaunch")
+}
