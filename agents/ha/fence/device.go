@@ -169,7 +169,11 @@ func (d *Device) open() (err error) {
 	if err := d.endOldFeeder(); err != nil {
 		return err
 	}
-	if d.file, err = os.OpenFile(d.path, os.O_WRONLY, 0); err != nil {
+	d.file, err = os.OpenFile(d.path, os.O_WRONLY, 0)
+	if errors.Is(err, syscall.EBUSY) {
+		return fmt.Errorf("%w: another program has it, such as systemd with RuntimeWatchdogSec; switch that off, or name another device with pveagent --watchdog", err)
+	}
+	if err != nil {
 		return err
 	}
 	if attribute(d.sys, filepath.Base(d.path), "nowayout") == "1" {
