@@ -109,6 +109,11 @@ func (a *Agent) changeOn(ctx context.Context, vmid uint32, machine apply.Machine
 			return err
 		}
 	}
+	if c.Do == hotplug.PlugUSB {
+		if err := a.checkUSB(ctx, cmdline.Config{c.Key: c.Value}); err != nil {
+			return err
+		}
+	}
 	if c.Do == hotplug.UnplugDisk {
 		if err := a.checkReplacement(ctx, action.Desired, vmid, c.Key); err != nil {
 			return &cmdline.KeyError{Key: c.Key, Err: fmt.Errorf("%s: %w", c, err)}

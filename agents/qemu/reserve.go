@@ -4,14 +4,17 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"strings"
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/live/hotplug"
 	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/live/state"
 	"etcpve/agents/qemu/machine/cmdline"
+	"etcpve/agents/qemu/prepare/hardware"
 	"etcpve/agents/qemu/prepare/hugepages"
 	"etcpve/agents/qemu/prepare/passthrough"
+	"etcpve/agents/storage"
 )
 
 // raise prepares the node for a VM and starts its QEMU, without letting the guest run yet. It calls
@@ -23,6 +26,9 @@ func (a *Agent) raise(ctx context.Context, vmid uint32, action Action, d Desired
 	}
 	command, accel, err := a.build(ctx, vmid, d, from, nil)
 	if err != nil {
+		return command, err
+	}
+	if err := a.checkUSB(ctx, d.Config); err != nil {
 		return command, err
 	}
 	if err := checked(); err != nil {
@@ -38,7 +44,7 @@ func (a *Agent) raise(ctx context.Context, vmid uint32, action Action, d Desired
 		return command, err
 	}
 	if len(command.PCI) > 0 {
-		devices, warnings, err := a.pciDevices().Acquire(ctx, vmid, command.PCI)
+		devices, warnings, err := a.hostDevices().Acquire(ctx, vmid, command.PCI)
 		if err == nil {
 			command, _, err = a.build(ctx, vmid, d, from, devices)
 		}
@@ -61,7 +67,7 @@ func (a *Agent) raise(ctx context.Context, vmid uint32, action Action, d Desired
 // releaseHost gives back the PCI devices and huge pages of a VM whose QEMU has ended.
 func (a *Agent) releaseHost(ctx context.Context, vmid uint32, r record.Record) (err error) {
 	if len(r.Config.Indexed("hostpci")) > 0 {
-		err = a.pciDevices().Release(ctx, vmid)
+		err = a.hostDevices().Release(ctx, vmid)
 	}
 	if r.Config["hugepages"] != "" && !r.Config.Bool("keephugepages", false) {
 		err = errors.Join(err, a.hugePages().Release(ctx, vmid, cmdline.Pages{KiB: r.PageKiB, Count: r.Pages}))
@@ -73,25 +79,68 @@ func (a *Agent) hugePages() hugepages.Pool {
 	return hugepages.Pool{Sys: "/sys", Dir: a.RunDir, MountDir: cmdline.HugeDir, Run: a.system.Run}
 }
 
-func (a *Agent) pciDevices() passthrough.Node {
+func (a *Agent) hostDevices() passthrough.Node {
 	return passthrough.Node{
 		Sys: "/sys", Proc: "/proc", Dir: a.RunDir, Run: a.system.Run, ActiveVMs: a.activeVMs,
 		ClusterInterfaces: func(ctx context.Context) ([]string, error) { return passthrough.ClusterInterfaces(ctx, a.Tree, a.Node) },
+
+		AddressedInterfaces: passthrough.AddressedInterfaces, VolumeGroups: a.volumeGroups,
 	}
 }
 
-// activeVMs returns the VMs that run or are being started, each with the arguments of its QEMU if it has one.
-func (a *Agent) activeVMs() (map[uint32][]string, error) {
+// volumeGroups returns the node's LVM storages by the names of their volume groups.
+func (a *Agent) volumeGroups() (map[string]string, error) {
+	storages, err := storage.Catalog{Tree: a.Tree, Node: a.Node}.Configs()
+	groups := map[string]string{}
+	for _, s := range storages {
+		if name := s.Value("vgname"); name != "" {
+			groups[name] = s.ID
+		}
+	}
+	return groups, err
+}
+
+// checkUSB refuses the USB devices in a configuration that the node needs itself.
+func (a *Agent) checkUSB(ctx context.Context, c cmdline.Config) error {
+	for _, key := range c.Indexed("usb") {
+		o, err := c.Options(key, "host")
+		if err != nil {
+			return err
+		}
+		device := o["host"]
+		if o["mapping"] != "" {
+			device, err = hardware.Mappings{Tree: a.Tree, Node: a.Node}.USB(o["mapping"])
+		}
+		if err == nil {
+			err = a.hostDevices().CheckUSB(ctx, device)
+		}
+		if err != nil {
+			return &cmdline.KeyError{Key: key, Err: err}
+		}
+	}
+	return nil
+}
+
+// activeVMs returns the VMs that run or are being started.
+func (a *Agent) activeVMs() (map[uint32]passthrough.VM, error) {
 	vmids, err := a.records().VMIDs()
-	active := map[uint32][]string{}
+	active := map[uint32]passthrough.VM{}
 	for _, vmid := range vmids {
 		r, ok, err := a.records().Load(vmid)
+		var vm passthrough.VM
 		switch {
 		case err != nil, ok && r.Process.PID == 0: // unknown is not stopped
-			active[vmid] = nil
 		case ok && host.Proc.Alive(r.Process):
-			active[vmid], _ = host.Proc.Argv(r.Process) // none if it has just ended
+			vm.Args, _ = host.Proc.Argv(r.Process) // none if it has just ended
+		default:
+			continue
 		}
+		for _, drive := range r.Config.Volumes() {
+			if strings.HasPrefix(drive.Volume, "/dev/") {
+				vm.Devices = append(vm.Devices, drive.Volume)
+			}
+		}
+		active[vmid] = vm
 	}
 	return active, err
 }

@@ -20,6 +20,7 @@ type PCIRequest struct {
 	KeepDriver bool       // driver=keep
 	Mdev       string     // the type of a mediated device; "" for the whole device
 	UUID       string     // the name that the mediated device gets
+	ROM        string     // the path of romfile, or ""
 }
 
 // A PCIAssignment is the answer of the node to a PCIRequest.
@@ -62,6 +63,9 @@ func (b *builder) pciRequest(key string, o Options) (r PCIRequest, err error) {
 	r = PCIRequest{Key: key, KeepDriver: o["driver"] == "keep", Mdev: o["mdev"]}
 	if n, _ := Index(key, "hostpci"); r.Mdev != "" {
 		r.UUID = fmt.Sprintf("%08d-0000-0000-0000-%012d", n, b.VMID)
+	}
+	if o["romfile"] != "" {
+		r.ROM = filepath.Join(romDir, o["romfile"])
 	}
 	offers := []PCIDevice{{Address: o["host"]}}
 	switch {

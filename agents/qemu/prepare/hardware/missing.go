@@ -1,11 +1,14 @@
 package hardware
 
 import (
+	"fmt"
+	"os"
+
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
-// Missing returns, by key, why the mappings that a VM's settings name cannot be used on this node.
+// Missing returns, by key, why the mappings and PCI devices that a VM's settings name cannot be used on this node.
 func (m Mappings) Missing(s *guest.Section) map[string]error {
 	missing := map[string]error{}
 	check := func(series, option string, find func(id string) error) {
@@ -18,6 +21,13 @@ func (m Mappings) Missing(s *guest.Section) map[string]error {
 		}
 	}
 	check("hostpci", "mapping", func(id string) error { _, err := m.PCI(id); return err })
+	check("hostpci", "host", func(list string) error {
+		address, dir := m.firstFunction(list)
+		if _, err := os.Stat(dir); err != nil {
+			return fmt.Errorf("this node has no PCI device %s", address)
+		}
+		return nil
+	})
 	check("usb", "mapping", func(id string) error { _, err := m.USB(id); return err })
 	check("virtiofs", "dirid", func(id string) error { _, _, err := m.lookup("directory", id); return err }) // its file system may hang
 	return missing

@@ -26,12 +26,22 @@ type Node struct {
 	Dir       string // the run directory of the VMs
 	Run       func(context.Context, host.Command) ([]byte, error)
 
-	// ActiveVMs returns the VMs that run or are being started, with the arguments of their QEMUs.
-	ActiveVMs func() (map[uint32][]string, error)
+	// ActiveVMs returns the VMs that run or are being started.
+	ActiveVMs func() (map[uint32]VM, error)
 	// ClusterInterfaces returns the network interfaces that have the node's cluster addresses.
 	ClusterInterfaces func(context.Context) ([]string, error)
+	// AddressedInterfaces returns those that have any address of the node.
+	AddressedInterfaces func() ([]string, error)
+	// VolumeGroups returns the node's LVM storages by the names of their volume groups.
+	VolumeGroups func() (map[string]string, error)
 
 	write func(name, value string) error // replaces the kernel in tests
+}
+
+// A VM is what a VM has of the node, apart from its reservations.
+type VM struct {
+	Args    []string // of its QEMU, if it has one
+	Devices []string // the paths of the block devices that are its drives
 }
 
 // A reservation is a device that one key of a VM has.
@@ -151,9 +161,9 @@ var hostArgument = regexp.MustCompile(`^vfio-pci[^,]*,(?:.*,)?host=([0-9a-fA-F:.
 
 // fromArguments returns the devices on the command lines of QEMUs. Those in a VM's args, and those of
 // a VM that an earlier release started, are not in the ledger.
-func fromArguments(vms map[uint32][]string) (found []reservation) {
-	for vmid, args := range vms {
-		for _, arg := range args {
+func fromArguments(vms map[uint32]VM) (found []reservation) {
+	for vmid, vm := range vms {
+		for _, arg := range vm.Args {
 			if m := hostArgument.FindStringSubmatch(arg); m != nil {
 				address := strings.ToLower(m[1])
 				if strings.Count(address, ":") == 1 {
@@ -172,11 +182,13 @@ type chooser struct {
 	vmid       uint32
 	ledger     *ledger
 	unrecorded []reservation
-	needed     map[string]string // see neededDevices; nil until it is asked for
 }
 
 // choose reserves the first device of a request that can be used, or says why each cannot.
 func (c *chooser) choose(ctx context.Context, r cmdline.PCIRequest) (cmdline.PCIAssignment, error) {
+	if r.ROM != "" && !isThere(r.ROM) { // QEMU would notice it only after the node has given the device away
+		return cmdline.PCIAssignment{}, fmt.Errorf("romfile: %s does not exist", r.ROM)
+	}
 	var reasons []string
 	for _, functions := range r.Choices {
 		a, err := c.take(ctx, r, functions)
@@ -261,7 +273,7 @@ func (c *chooser) conflict(function, other string, held reservation) error {
 }
 
 // checkBindable refuses functions without an IOMMU, and those whose group has a device that the node needs.
-func (c *chooser) checkBindable(ctx context.Context, functions []string, keepDriver bool) (err error) {
+func (c *chooser) checkBindable(ctx context.Context, functions []string, keepDriver bool) error {
 	for _, f := range functions {
 		if len(c.group(f)) == 0 {
 			return fmt.Errorf("PCI device %s is in no IOMMU group: enable the IOMMU (VT-d or AMD-Vi) in the firmware setup, and on Intel add intel_iommu=on to the kernel command line", f)
@@ -270,16 +282,13 @@ func (c *chooser) checkBindable(ctx context.Context, functions []string, keepDri
 			continue
 		}
 		for _, member := range c.toBind(f) {
-			if c.needed == nil {
-				if c.needed, err = c.neededDevices(ctx); err != nil {
-					return fmt.Errorf("cannot tell whether the node needs PCI device %s: %w", member, err)
-				}
-			}
-			switch use := c.needed[member]; {
-			case use != "" && member == f:
-				return fmt.Errorf("PCI device %s cannot be passed through: it holds %s", f, use)
-			case use != "":
-				return fmt.Errorf("PCI device %s cannot be passed through: it is in one IOMMU group with %s, which holds %s", f, member, use)
+			switch purpose, err := c.neededFor(ctx, member); {
+			case err != nil:
+				return fmt.Errorf("cannot tell whether the node needs PCI device %s: %w", member, err)
+			case purpose != "" && member == f:
+				return fmt.Errorf("PCI device %s cannot be passed through: it holds %s", f, purpose)
+			case purpose != "":
+				return fmt.Errorf("PCI device %s cannot be passed through: it is in one IOMMU group with %s, which holds %s", f, member, purpose)
 			}
 		}
 	}

@@ -93,13 +93,13 @@ func TestAMappingGivesAFreeDevice(t *testing.T) {
 	m.stop(102)
 	m.expect(m.start(103, pool, whole("hostpci1", vf1)), vf2+" "+vf1)
 	m.stop(103)
-	m.active[90] = []string{"qemu-system-x86_64", "-device", "vfio-pci,host=03:10.0,id=hostpci0"} // started by an earlier release
+	m.active[90] = VM{Args: []string{"qemu-system-x86_64", "-device", "vfio-pci,host=03:10.0,id=hostpci0"}} // started by an earlier release
 	m.expect(m.start(100, pool), vf2)
 }
 
 func TestConcurrentStartsGetDifferentDevices(t *testing.T) {
 	m := withVFs(t)
-	m.active = map[uint32][]string{0: nil, 1: nil}
+	m.active = map[uint32]VM{0: {}, 1: {}}
 	var got [2]string
 	var starts sync.WaitGroup
 	for vmid := range uint32(2) {
@@ -201,7 +201,23 @@ func TestWhatTheNodeNeedsIsRefused(t *testing.T) {
 			m.outputs["ovs-vsctl --timeout=5 iface-to-br mgmt"], m.outputs["ovs-vsctl --timeout=5 list-ifaces vmbr1"] = "vmbr1\n", "eno1\nmgmt\n"
 			m.links = []string{"mgmt"}
 		},
-		"": func(m *machine) { // a guest's volume group that the node has only activated
+		"/dev/sdx, which is a drive of VM 102": func(m *machine) { m.active[102] = VM{Devices: []string{"/dev/sdx"}} },
+		"a disk of the storage fast": func(m *machine) {
+			m.groups, m.outputs["pvs"] = map[string]string{"vg": "fast"}, "  /dev/sdz\n  /dev/sdx1  vg\n"
+		},
+		"the node's address on vmbr0": func(m *machine) {
+			m.child("net", "vmbr0", "", "eno1")
+			m.others = []string{"vmbr0"}
+		},
+		"a port of vmbr1, which running guests use": func(m *machine) {
+			m.child("net", "tap102i0", "")
+			m.child("net", "vmbr1", "", "eno1", "tap102i0")
+			m.link(m.sys("class/net/tap102i0/master"), m.sys("class/net/vmbr1"))
+		},
+		"": func(m *machine) { // a guest's volume group that the node has only activated, and an unused bridge
+			m.groups, m.outputs["pvs"] = map[string]string{"vg": "fast"}, "  /dev/sdx1  guest\n"
+			m.child("net", "vmbr1", "", "eno1")
+			m.link(m.sys("class/net/eno1/master"), m.sys("class/net/vmbr1"))
 			m.child("block", "dm-0", "", "sdx1")
 			m.outputs["dmsetup"] = "dm-0 0 guest-root\n"
 		},
@@ -218,6 +234,32 @@ func TestWhatTheNodeNeedsIsRefused(t *testing.T) {
 		m.expect(m.start(100, whole("hostpci0", gpu)), "hostpci0: PCI device 0000:01:00.0 cannot be passed through: it is in one IOMMU group with 0000:01:00.1, which holds "+want)
 		m.expect(m.drivers(gpu, sound), "nouveau snd_hda_intel")
 	}
+}
+
+func TestAUSBDeviceThatTheNodeNeedsIsRefused(t *testing.T) {
+	m := withGPU(t)
+	for device, product := range map[string]string{"1-2": "5581", "1-3": "6001"} {
+		m.link(m.sys("bus/usb/devices/"+device), m.path(sound, "usb1/"+device))
+		m.put(m.path(sound, "usb1/"+device+"/idVendor"), "078a\n")
+		m.put(m.path(sound, "usb1/"+device+"/idProduct"), product+"\n")
+	}
+	m.child("block", "sdx", sound+"/usb1/1-2/1-2:1.0")
+	m.expect(fmt.Sprint(m.CheckUSB(t.Context(), "1-2")), "<nil>")
+	m.put(filepath.Join(m.Proc, "self/mountinfo"), "22 1 0:33 / /backup rw - btrfs /dev/sdx rw\n")
+	for _, name := range []string{"1-2", "078a:5581", "0x078A:0x5581"} {
+		m.expect(fmt.Sprint(m.CheckUSB(t.Context(), name)), "USB device "+name+" cannot be passed through: it holds the file system that is mounted on /backup")
+	}
+	for _, name := range []string{"1-3", "078a:6001", "1-4", "spice"} {
+		m.expect(fmt.Sprint(m.CheckUSB(t.Context(), name)), "<nil>")
+	}
+}
+
+func TestAMissingROMTakesNoDevice(t *testing.T) {
+	m := withGPU(t)
+	request := whole("hostpci0", gpu)
+	request.ROM = filepath.Join(t.TempDir(), "card.rom")
+	m.expect(m.start(100, request), "hostpci0: romfile: "+request.ROM+" does not exist")
+	m.expect(m.drivers(gpu, sound), "nouveau snd_hda_intel")
 }
 
 func TestOnlyTheParentOfTheClusterLinksVirtualFunctionIsRefused(t *testing.T) {

@@ -18,19 +18,23 @@ import (
 type machine struct {
 	*testing.T
 	Node
-	active   map[uint32][]string
-	links    []string
+	active   map[uint32]VM
+	links    []string // of the cluster
+	others   []string // interfaces with other addresses
+	groups   map[string]string
 	outputs  map[string]string // of commands, by their first two words
 	resets   []string
 	stubborn string // a function that vfio-pci refuses
 }
 
 func newMachine(t *testing.T) *machine {
-	m := &machine{T: t, active: map[uint32][]string{}, outputs: map[string]string{}}
+	m := &machine{T: t, active: map[uint32]VM{}, outputs: map[string]string{}}
 	m.Node = Node{
 		Sys: t.TempDir(), Proc: t.TempDir(), Dir: t.TempDir(), Run: m.run, write: m.react,
-		ActiveVMs:         func() (map[uint32][]string, error) { return m.active, nil },
-		ClusterInterfaces: func(context.Context) ([]string, error) { return m.links, nil },
+		ActiveVMs:           func() (map[uint32]VM, error) { return m.active, nil },
+		ClusterInterfaces:   func(context.Context) ([]string, error) { return m.links, nil },
+		AddressedInterfaces: func() ([]string, error) { return m.others, nil },
+		VolumeGroups:        func() (map[string]string, error) { return m.groups, nil },
 	}
 	m.put(filepath.Join(m.Proc, "self/mountinfo"), "")
 	return m
@@ -138,7 +142,7 @@ func whole(key string, choices ...string) cmdline.PCIRequest {
 
 // start acquires devices as the agent does, and returns them or the error as text.
 func (m *machine) start(vmid uint32, requests ...cmdline.PCIRequest) string {
-	m.active[vmid] = nil
+	m.active[vmid] = VM{}
 	devices, _, err := m.Acquire(m.Context(), vmid, requests)
 	if err != nil {
 		m.stop(vmid)
