@@ -110,7 +110,7 @@ func (a *Agent) changeOn(ctx context.Context, vmid uint32, machine apply.Machine
 		}
 	}
 	if c.Do == hotplug.PlugUSB {
-		if err := a.checkUSB(ctx, cmdline.Config{c.Key: c.Value}); err != nil {
+		if _, err := a.checkUSB(ctx, vmid, cmdline.Config{c.Key: c.Value}); err != nil {
 			return err
 		}
 	}

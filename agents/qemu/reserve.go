@@ -28,7 +28,8 @@ func (a *Agent) raise(ctx context.Context, vmid uint32, action Action, d Desired
 	if err != nil {
 		return command, err
 	}
-	if err := a.checkUSB(ctx, d.Config); err != nil {
+	usbWarnings, err := a.checkUSB(ctx, vmid, d.Config)
+	if err != nil {
 		return command, err
 	}
 	if err := checked(); err != nil {
@@ -60,7 +61,7 @@ func (a *Agent) raise(ctx context.Context, vmid uint32, action Action, d Desired
 	if err != nil {
 		return command, a.failStart(ctx, vmid, action, err)
 	}
-	rec.Warnings = command.Warnings
+	rec.Warnings = append(usbWarnings, command.Warnings...)
 	return command, a.records().Save(vmid, rec)
 }
 
@@ -100,25 +101,29 @@ func (a *Agent) volumeGroups() (map[string]string, error) {
 	return groups, err
 }
 
-// checkUSB refuses the USB devices in a configuration that the node needs itself.
-func (a *Agent) checkUSB(ctx context.Context, c cmdline.Config) error {
+// checkUSB refuses the USB devices in a configuration that the node needs itself, and warns of those of other VMs.
+func (a *Agent) checkUSB(ctx context.Context, vmid uint32, c cmdline.Config) (warnings []string, err error) {
 	for _, key := range c.Indexed("usb") {
-		o, err := c.Options(key, "host")
+		warning, err := a.hostDevices().CheckUSB(ctx, vmid, a.usbDevice(c, key))
 		if err != nil {
-			return err
+			return nil, &cmdline.KeyError{Key: key, Err: err}
 		}
-		device := o["host"]
-		if o["mapping"] != "" {
-			device, err = hardware.Mappings{Tree: a.Tree, Node: a.Node}.USB(o["mapping"])
-		}
-		if err == nil {
-			err = a.hostDevices().CheckUSB(ctx, device)
-		}
-		if err != nil {
-			return &cmdline.KeyError{Key: key, Err: err}
+		if warning != "" {
+			warnings = append(warnings, key+": "+warning)
 		}
 	}
-	return nil
+	return warnings, nil
+}
+
+// usbDevice returns the device of the node that a usb key names. It returns "" for a bad setting
+// or mapping, which the command line reports.
+func (a *Agent) usbDevice(c cmdline.Config, key string) string {
+	o, _ := c.Options(key, "host")
+	if o["mapping"] == "" {
+		return o["host"]
+	}
+	device, _ := hardware.Mappings{Tree: a.Tree, Node: a.Node}.USB(o["mapping"])
+	return device
 }
 
 // activeVMs returns the VMs that run or are being started.
@@ -139,6 +144,9 @@ func (a *Agent) activeVMs() (map[uint32]passthrough.VM, error) {
 			if strings.HasPrefix(drive.Volume, "/dev/") {
 				vm.Devices = append(vm.Devices, drive.Volume)
 			}
+		}
+		for _, key := range r.Config.Indexed("usb") {
+			vm.USB = append(vm.USB, a.usbDevice(r.Config, key))
 		}
 		active[vmid] = vm
 	}

@@ -253,6 +253,15 @@ func TestAFrozenVMStartsAndWaitsForResume(t *testing.T) {
 	n.status(100, "running")
 }
 
+func TestAFailedStartWithADeviceIsNotRepeated(t *testing.T) {
+	n := newNode(t)
+	n.do(Create, 100, blank("hostpci0", "fffe:ff:1f.7")...)
+	n.refuse("start failed: nodes/n1/qemu-server/100.conf:3: hostpci0: this node has no PCI device fffe:ff:1f.7", Start, 100)
+	if text, err := os.ReadFile(filepath.Join(n.Tree, "power/100")); string(text) != "stopped\n" {
+		t.Errorf("the power file has %q (%v), want stopped", text, err)
+	}
+}
+
 func TestARollbackOfAFrozenVMEnds(t *testing.T) {
 	n := newNode(t)
 	n.do(Create, 100, blank("freeze", "1", "scsi0", "local:0.0625,format=qcow2")...)

@@ -90,22 +90,26 @@ func (m Mappings) PCI(id string) (devices []cmdline.PCIDevice, err error) {
 	return devices, err
 }
 
-// firstFunction returns the full address and the directory in sysfs of the first function in a list of addresses.
-func (m Mappings) firstFunction(list string) (address, dir string) {
-	address, _, _ = strings.Cut(strings.ToLower(list), ";")
+// withDomain returns a PCI address as sysfs spells it.
+func withDomain(address string) string {
 	if strings.Count(address, ":") == 1 {
 		address = "0000:" + address
 	}
-	if !strings.Contains(address, ".") { // all functions of the device
-		address += ".0"
-	}
-	return address, filepath.Join(cmp.Or(m.Sys, "/sys"), "bus/pci/devices", address)
+	return strings.ToLower(address)
+}
+
+func (m Mappings) pciDir(address string) string {
+	return filepath.Join(cmp.Or(m.Sys, "/sys"), "bus/pci/devices", address)
 }
 
 // checkPCI refuses an entry whose address now belongs to another device. Addresses shift when cards
 // are added, and a guest must not be handed the node's disk controller instead of its GPU.
 func (m Mappings) checkPCI(e entry) error {
-	address, dir := m.firstFunction(e["path"])
+	address, _, _ := strings.Cut(e["path"], ";")
+	if address = withDomain(address); !strings.Contains(address, ".") { // all functions of the device
+		address += ".0"
+	}
+	dir := m.pciDir(address)
 	pair := func(first, second string) string {
 		a, _ := os.ReadFile(filepath.Join(dir, first)) // a missing device is reported when it is opened
 		b, _ := os.ReadFile(filepath.Join(dir, second))

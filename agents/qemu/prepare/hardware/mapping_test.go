@@ -77,12 +77,12 @@ func TestAMappingRefusesAnotherDeviceAtItsAddress(t *testing.T) {
 
 func TestAnAbsentPCIDeviceIsMissing(t *testing.T) {
 	m := Mappings{Sys: t.TempDir()}
-	if err := os.MkdirAll(filepath.Join(m.Sys, "bus/pci/devices/0000:0a:00.0"), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Join(m.Sys, "bus/pci/devices/0000:0a:00.1"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	s := guest.NewSection()
 	s.Set("hostpci0", "0A:00,pcie=1")
-	s.Set("hostpci1", "0000:77:00.0")
+	s.Set("hostpci1", "0a:00.1;0000:77:00.0")
 	if got, want := fmt.Sprint(m.Missing(s)), "map[hostpci1:this node has no PCI device 0000:77:00.0]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}

@@ -2,7 +2,8 @@ package hardware
 
 import (
 	"fmt"
-	"os"
+	"path/filepath"
+	"strings"
 
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
@@ -22,9 +23,11 @@ func (m Mappings) Missing(s *guest.Section) map[string]error {
 	}
 	check("hostpci", "mapping", func(id string) error { _, err := m.PCI(id); return err })
 	check("hostpci", "host", func(list string) error {
-		address, dir := m.firstFunction(list)
-		if _, err := os.Stat(dir); err != nil {
-			return fmt.Errorf("this node has no PCI device %s", address)
+		for address := range strings.SplitSeq(list, ";") {
+			address = withDomain(address)
+			if found, _ := filepath.Glob(m.pciDir(address) + "*"); len(found) == 0 { // an address may lack its function
+				return fmt.Errorf("this node has no PCI device %s", address)
+			}
 		}
 		return nil
 	})

@@ -82,17 +82,19 @@ func ClusterInterfaces(ctx context.Context, tree, node string) ([]string, error)
 		addresses, _ := net.DefaultResolver.LookupIP(ctx, "ip", name) // a name without an address names no link
 		own = append(own, addresses...)
 	}
-	return interfacesWith(func(address net.IP) bool { return slices.ContainsFunc(own, address.Equal) })
+	return interfacesWith(0, func(address net.IP) bool { return slices.ContainsFunc(own, address.Equal) })
 }
 
-// AddressedInterfaces returns the network interfaces that have an address other than a loopback or link-local one.
-func AddressedInterfaces() ([]string, error) { return interfacesWith(net.IP.IsGlobalUnicast) }
+// AddressedInterfaces returns the network interfaces that are up and have an address other than a loopback or link-local one.
+func AddressedInterfaces() ([]string, error) {
+	return interfacesWith(net.FlagUp, net.IP.IsGlobalUnicast)
+}
 
-func interfacesWith(matches func(net.IP) bool) (found []string, err error) {
+func interfacesWith(flags net.Flags, matches func(net.IP) bool) (found []string, err error) {
 	interfaces, err := net.Interfaces()
 	for _, i := range interfaces {
 		addresses, _ := i.Addrs() // it may just have been removed
-		if slices.ContainsFunc(addresses, func(a net.Addr) bool {
+		if i.Flags&flags == flags && slices.ContainsFunc(addresses, func(a net.Addr) bool {
 			network, ok := a.(*net.IPNet)
 			return ok && matches(network.IP)
 		}) {

@@ -35,7 +35,7 @@ func (n Node) neededFor(ctx context.Context, device string) (string, error) {
 	return "", nil
 }
 
-// dependsOn reports whether a block device or network interface needs a PCI function or USB device.
+// dependsOn reports whether a device in sysfs needs a PCI function or USB device.
 // A virtual function needs its parent.
 func (n Node) dependsOn(dependent, device string) bool {
 	for _, dir := range n.below(dependent) {

@@ -42,6 +42,7 @@ type Node struct {
 type VM struct {
 	Args    []string // of its QEMU, if it has one
 	Devices []string // the paths of the block devices that are its drives
+	USB     []string // its USB devices, as VENDOR:PRODUCT or BUS-PORT
 }
 
 // A reservation is a device that one key of a VM has.
@@ -282,7 +283,7 @@ func (c *chooser) checkBindable(ctx context.Context, functions []string, keepDri
 			continue
 		}
 		for _, member := range c.toBind(f) {
-			switch purpose, err := c.neededFor(ctx, member); {
+			switch purpose, err := c.heldBy(ctx, member); {
 			case err != nil:
 				return fmt.Errorf("cannot tell whether the node needs PCI device %s: %w", member, err)
 			case purpose != "" && member == f:
@@ -293,4 +294,16 @@ func (c *chooser) checkBindable(ctx context.Context, functions []string, keepDri
 		}
 	}
 	return nil
+}
+
+// heldBy says what a PCI function holds that the node or another VM needs, or returns "".
+func (c *chooser) heldBy(ctx context.Context, function string) (string, error) {
+	other, name, err := c.usbUser(c.vmid, function)
+	if err != nil {
+		return "", err
+	}
+	if other != 0 {
+		return fmt.Sprintf("USB device %s, which is in use by VM %d", name, other), nil
+	}
+	return c.neededFor(ctx, function)
 }

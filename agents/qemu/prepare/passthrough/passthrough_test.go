@@ -236,21 +236,29 @@ func TestWhatTheNodeNeedsIsRefused(t *testing.T) {
 	}
 }
 
-func TestAUSBDeviceThatTheNodeNeedsIsRefused(t *testing.T) {
+func TestUSBDevicesInUseAreGuarded(t *testing.T) {
 	m := withGPU(t)
 	for device, product := range map[string]string{"1-2": "5581", "1-3": "6001"} {
 		m.link(m.sys("bus/usb/devices/"+device), m.path(sound, "usb1/"+device))
 		m.put(m.path(sound, "usb1/"+device+"/idVendor"), "078a\n")
 		m.put(m.path(sound, "usb1/"+device+"/idProduct"), product+"\n")
 	}
+	check := func(name string) string {
+		warning, err := m.CheckUSB(t.Context(), 100, name)
+		return warning + fmt.Sprint(err)
+	}
+	m.active[113] = VM{USB: []string{"078a:6001"}}
+	m.expect(check("1-3"), "USB device 1-3 was in use by VM 113 when this VM started, and only one of them can have it<nil>")
+	m.expect(m.start(100, whole("hostpci0", sound)), "hostpci0: PCI device 0000:01:00.1 cannot be passed through: it holds USB device 078a:6001, which is in use by VM 113")
+	m.active = map[uint32]VM{100: m.active[113]}
 	m.child("block", "sdx", sound+"/usb1/1-2/1-2:1.0")
-	m.expect(fmt.Sprint(m.CheckUSB(t.Context(), "1-2")), "<nil>")
+	m.expect(check("1-2"), "<nil>")
 	m.put(filepath.Join(m.Proc, "self/mountinfo"), "22 1 0:33 / /backup rw - btrfs /dev/sdx rw\n")
 	for _, name := range []string{"1-2", "078a:5581", "0x078A:0x5581"} {
-		m.expect(fmt.Sprint(m.CheckUSB(t.Context(), name)), "USB device "+name+" cannot be passed through: it holds the file system that is mounted on /backup")
+		m.expect(check(name), "USB device "+name+" cannot be passed through: it holds the file system that is mounted on /backup")
 	}
 	for _, name := range []string{"1-3", "078a:6001", "1-4", "spice"} {
-		m.expect(fmt.Sprint(m.CheckUSB(t.Context(), name)), "<nil>")
+		m.expect(check(name), "<nil>")
 	}
 }
 

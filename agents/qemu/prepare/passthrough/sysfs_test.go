@@ -3,6 +3,7 @@ package passthrough
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -31,7 +32,7 @@ func newMachine(t *testing.T) *machine {
 	m := &machine{T: t, active: map[uint32]VM{}, outputs: map[string]string{}}
 	m.Node = Node{
 		Sys: t.TempDir(), Proc: t.TempDir(), Dir: t.TempDir(), Run: m.run, write: m.react,
-		ActiveVMs:           func() (map[uint32]VM, error) { return m.active, nil },
+		ActiveVMs:           func() (map[uint32]VM, error) { return maps.Clone(m.active), nil },
 		ClusterInterfaces:   func(context.Context) ([]string, error) { return m.links, nil },
 		AddressedInterfaces: func() ([]string, error) { return m.others, nil },
 		VolumeGroups:        func() (map[string]string, error) { return m.groups, nil },
