@@ -30,6 +30,7 @@ const (
 	USBMapping       Kind = "USB mapping"
 	DirectoryMapping Kind = "directory mapping"
 	CPUModel         Kind = "custom CPU model" // without the prefix "custom-"
+	CloudImage       Kind = "cloud image"
 	VMProfile        Kind = "VM profile"
 	ContainerProfile Kind = "container profile"
 	HAResource       Kind = "HA resource" // the ID is the VMID

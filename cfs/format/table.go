@@ -112,6 +112,7 @@ var table = []*File{
 	sectioned("mapping/usb.cfg", definitions.USBMappings, USBMapping, mappedNode),
 	sectioned("mapping/directory.cfg", definitions.DirectoryMappings, DirectoryMapping, mappedNode),
 	sectioned("virtual-guest/cpu-models.conf", definitions.CPUModels, CPUModel),
+	sectioned(definitions.CloudImagesFile, definitions.CloudImages, CloudImage),
 	{Pattern: guest.ProfilesFile, Defines: []Kind{VMProfile, ContainerProfile}, Refers: []Kind{Storage, CPUModel}, reader: newProfilesReader, scan: (*scanner).profiles},
 
 	sectioned("notifications.cfg", definitions.Notifications, Target,

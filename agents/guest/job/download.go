@@ -3,24 +3,30 @@ package job
 import (
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
-	"crypto/sha512"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"etcpve/agents/kit/compressed"
-	"etcpve/agents/kit/proxy"
+	"etcpve/agents/kit/fetch"
 	"etcpve/agents/kit/spill"
+	"etcpve/agents/storage/cloudimage"
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/schema"
 )
 
 // downloadKey is where a task notes its temporary directory, which Discard removes after a crash.
 const downloadKey = "download"
+
+func (j Job) makeDownloadDir() (string, error) {
+	dir := filepath.Join(spill.Dir, "etcpve-import-"+rand.Text())
+	if err := j.Keep(downloadKey, dir); err != nil {
+		return "", err
+	}
+	return dir, os.Mkdir(dir, 0o700)
+}
 
 func (j Job) removeDownload() error {
 	if dir := j.Text(downloadKey); dir != "" {
@@ -29,74 +35,81 @@ func (j Job) removeDownload() error {
 	return nil
 }
 
-// download fetches a disk image, verifies its checksum, and then decompresses it if necessary. It
-// returns the path of the image. The caller calls removeDownload, also after an error.
-func (j Job) download(ctx context.Context, url, checksum string) (string, error) {
-	dir := filepath.Join(spill.Dir, "etcpve-import-"+rand.Text())
-	if err := j.Keep(downloadKey, dir); err != nil {
+// localImage returns the volume or path from which an import is read. A cloud image or a URL is
+// downloaded and verified, and a compressed file is decompressed. The caller calls removeDownload,
+// also after an error.
+func (j Job) localImage(ctx context.Context, from, checksum string) (string, error) {
+	if schema.IsImageName(from) {
+		image, err := cloudimage.Find(j.Tree, from)
+		if err == nil && checksum == "" {
+			checksum, err = image.CurrentChecksum(ctx, j.Tree)
+		}
+		if err != nil {
+			return "", err
+		}
+		from = image.URL
+	}
+	if !guest.IsURL(from) && !isCompressedFile(from) {
+		return from, nil
+	}
+	if err := guest.CheckDownload(from, checksum); err != nil {
 		return "", err
 	}
-	if err := os.Mkdir(dir, 0o700); err != nil {
+	dir, err := j.makeDownloadDir()
+	if err != nil {
 		return "", err
 	}
-	fetched, image := filepath.Join(dir, "download"), filepath.Join(dir, "image")
-	if err := j.fetch(ctx, url, checksum, fetched); err != nil {
+	if !guest.IsURL(from) {
+		return decompress(ctx, from, dir)
+	}
+	j.Log.Printf("downloading %s", from)
+	fetched := filepath.Join(dir, "download")
+	if err := save(fetched, func(to io.Writer) error { return fetch.Client{Tree: j.Tree}.Copy(ctx, to, from, checksum) }); err != nil {
 		return "", fmt.Errorf("download: %w", err)
 	}
-	f, err := os.Open(fetched)
+	j.Log.Printf("verified the checksum %s", checksum)
+	return decompress(ctx, fetched, dir)
+}
+
+// isCompressedFile reports whether a source is the path of a regular file with the ending of a compression.
+func isCompressedFile(source string) bool {
+	if _, ending := compressed.CutEnding(source); ending == "" || !filepath.IsAbs(source) {
+		return false
+	}
+	info, err := os.Stat(source)
+	return err == nil && info.Mode().IsRegular()
+}
+
+// decompress returns the path of a file's plain content, which it puts into a directory if necessary.
+func decompress(ctx context.Context, path, dir string) (string, error) {
+	f, err := os.Open(path)
 	if err != nil {
 		return "", err
 	}
 	defer f.Close()
 	head := make([]byte, compressed.HeadSize)
 	if n, _ := f.ReadAt(head, 0); compressed.Ending(head[:n]) == "" {
-		return fetched, nil
+		return path, nil
 	}
 	plain, stop, err := compressed.Open(ctx, f)
 	if err != nil {
 		return "", err
 	}
 	defer stop()
-	return image, saveTo(image, plain)
+	image := filepath.Join(dir, "image")
+	return image, save(image, func(to io.Writer) error {
+		if _, err := io.Copy(to, plain); err != nil {
+			return fmt.Errorf("decompress: %w", err)
+		}
+		return nil
+	})
 }
 
-// fetch saves what is at a URL, and verifies its checksum, ALGORITHM:HEX.
-func (j Job) fetch(ctx context.Context, url, checksum, path string) error {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return err
-	}
-	transport := proxy.Transport(j.Tree)
-	transport.DisableCompression = true
-	defer transport.CloseIdleConnections()
-	j.Log.Printf("downloading %s", url)
-	response, err := (&http.Client{Transport: transport}).Do(request)
-	if err != nil {
-		return err
-	}
-	defer response.Body.Close()
-	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("the download server answered '%s'", response.Status)
-	}
-	algorithm, want, _ := strings.Cut(strings.ToLower(checksum), ":")
-	sum := sha256.New()
-	if algorithm == "sha512" {
-		sum = sha512.New()
-	}
-	if err := saveTo(path, io.TeeReader(response.Body, sum)); err != nil {
-		return err
-	}
-	if got := hex.EncodeToString(sum.Sum(nil)); got != want {
-		return fmt.Errorf("checksum mismatch: got %s:%s", algorithm, got)
-	}
-	return nil
-}
-
-func saveTo(path string, from io.Reader) error {
+// save creates a file, and leaves a reserve of space on its file system.
+func save(path string, fill func(io.Writer) error) error {
 	f, err := os.Create(path)
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(io.NewOffsetWriter(spill.Sparing{File: f}, 0), from)
-	return errors.Join(err, f.Close())
+	return errors.Join(fill(io.NewOffsetWriter(spill.Sparing{File: f}, 0)), f.Close())
 }

@@ -35,8 +35,8 @@ type Copier interface {
 // A Wish is a drive as it was asked for.
 type Wish struct {
 	guest.Volume
-	From     string // "import-from": a volume, a path or a URL
-	Checksum string // of what is at that URL
+	From     string // "import-from": a volume, a path, a URL or the name of a cloud image
+	Checksum string // of what is downloaded
 }
 
 // ParseWish reads a drive setting that may ask for a new volume.
@@ -176,15 +176,10 @@ func (w *Wish) Put(made string, bytes int64) {
 
 // FillFrom makes a copy of a volume or an image.
 func (j Job) FillFrom(ctx context.Context, vmid uint32, w *Wish, storageID string) (err error) {
-	from := w.From
-	if guest.IsURL(from) {
-		if err := guest.CheckDownload(from, w.Checksum); err != nil {
-			return err
-		}
-		defer func() { err = errors.Join(err, j.removeDownload()) }()
-		if from, err = j.download(ctx, from, w.Checksum); err != nil {
-			return err
-		}
+	defer func() { err = errors.Join(err, j.removeDownload()) }()
+	from, err := j.localImage(ctx, w.From, w.Checksum)
+	if err != nil {
+		return err
 	}
 	source, bytes, err := j.Catalog.Source(ctx, from)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
@@ -65,7 +66,7 @@ func (j Authorizer) inherited() error {
 
 // Template authorizes the use of a container template, an image or a backup.
 func (j Authorizer) Template(name string) error {
-	if strings.HasPrefix(name, "docker://") {
+	if schema.IsImageName(name) || strings.HasPrefix(name, "docker://") {
 		return j.use("/nodes/"+j.Storages.Node, "Sys.AccessNetwork")
 	}
 	j.VMID = 0 // a backup does not belong to whoever takes its VMID
@@ -91,7 +92,7 @@ func (j Authorizer) Clone(source *guest.Section, storage string) error {
 	return j.Authorize(Change{After: clone, Origin: FromGuest})
 }
 
-// download authorizes import-from with a URL, like the method that downloads to a storage.
+// download authorizes import-from with a URL or the name of a cloud image, like the method that downloads to a storage.
 func (j Authorizer) download(storage string) error {
 	network := method.Need{Or: append(method.On("/nodes/"+j.Storages.Node, "Sys.AccessNetwork"), method.On("/", "Sys.Audit", "Sys.Modify")...)}
 	return cmp.Or(j.use("/storage/"+storage, "Datastore.AllocateTemplate"), j.May(network))

@@ -63,6 +63,9 @@ func TestASystemInAFileNeedsTheRightsOfItsMethod(t *testing.T) {
 		"ostemplate: docker://a/b:1":    {{"/nodes/n1 Sys.AccessNetwork"}, {"/vms/100 VM.Allocate"}},
 		"ostemplate: own:vztmpl/a.tar":  {{"/storage/own Datastore.Allocate", "/storage/own Datastore.AllocateSpace", "/storage/own Datastore.Audit"}},
 
+		"ostemplate: debian/13":              {{"/nodes/n1 Sys.AccessNetwork"}, {"/vms/100 VM.Allocate"}},
+		"scsi0: own:0,import-from=debian/13": {{"/nodes/n1 Sys.AccessNetwork", "/ Sys.Modify"}, {"/storage/own Datastore.AllocateTemplate"}, {"/storage/own Datastore.AllocateSpace"}},
+
 		"scsi0: own:0,import-from=own:900/base-900-disk-0.raw": {{"/vms/900 VM.Clone"}},
 		"scsi0: own:0,import-from=https://example.org/a,checksum=sha256:" + strings.Repeat("0", 64): {
 			{"/nodes/n1 Sys.AccessNetwork", "/ Sys.Modify"}, {"/storage/own Datastore.AllocateTemplate"}},

@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
 
@@ -168,7 +169,7 @@ func (j Authorizer) volume(key, value, working string) error {
 	if err != nil || w.From == "" {
 		return err
 	}
-	if guest.IsURL(w.From) {
+	if guest.IsURL(w.From) || schema.IsImageName(w.From) {
 		return j.download(id)
 	}
 	return j.source(w.From, working)

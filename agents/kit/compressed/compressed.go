@@ -48,6 +48,16 @@ func Endings() (endings []string) {
 	return endings
 }
 
+// CutEnding splits the ending of a compression off a file name. The ending is "" if there is none.
+func CutEnding(name string) (plain, ending string) {
+	for _, c := range all {
+		if plain, found := strings.CutSuffix(name, "."+c.ending); found {
+			return plain, c.ending
+		}
+	}
+	return name, ""
+}
+
 // Ending names the compression of a file that begins with head, "" for none.
 func Ending(head []byte) string { return find(head).ending }
 

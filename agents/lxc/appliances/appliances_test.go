@@ -11,11 +11,14 @@ import (
 	"strings"
 	"testing"
 
+	"etcpve/agents/kit/fetch/fetchtest"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method/methodtest"
 	"etcpve/agents/storage"
 	"etcpve/plugins/storage/dir"
 )
+
+func TestMain(m *testing.M) { os.Exit(fetchtest.RunTrustingTLS(m)) }
 
 func write(t *testing.T, name, text string) {
 	t.Helper()
@@ -120,7 +123,16 @@ func TestServersSign(t *testing.T) {
 	if err := s.Update(t.Context(), t.Logf); err != nil {
 		t.Error(err)
 	}
+	keyServer := httptest.NewTLSServer(http.FileServer(http.Dir(home)))
+	t.Cleanup(keyServer.Close)
+	published, _, _ := node(t, server.URL+" "+keyServer.URL+"/keys.gpg\n")
+	if err := published.Update(t.Context(), t.Logf); err != nil {
+		t.Errorf("with the keys at an https URL: %v", err)
+	}
 	write(t, at+"/aplinfo.dat", fmt.Sprintf(entry, "forged"))
+	if err := published.Update(t.Context(), t.Logf); err == nil || !strings.Contains(err.Error(), "no key in") {
+		t.Errorf("a forged index with the keys at an https URL: %v", err)
+	}
 	if err := s.Update(t.Context(), t.Logf); err == nil || !strings.Contains(err.Error(), "no key in") {
 		t.Errorf("a forged index: %v", err)
 	}
@@ -132,6 +144,7 @@ func TestServersSign(t *testing.T) {
 func TestBadSourcesAreNamed(t *testing.T) {
 	for text, want := range map[string]string{
 		"\nftp://a/b\n": "aplinfo.cfg:2: ftp://a/b is neither", "http://a\n": "followed by the keyring file", "/a b c\n": "at most one keyring file", "": "no source of templates",
+		"http://a http://a/keys.gpg\n": "as a path or an https URL",
 	} {
 		s, _, _ := node(t, text)
 		if err := s.Update(t.Context(), t.Logf); err == nil || !strings.Contains(err.Error(), want) {
@@ -141,7 +154,10 @@ func TestBadSourcesAreNamed(t *testing.T) {
 }
 
 func TestGoldenMethods(t *testing.T) {
-	methodtest.Check(t, Store{}.Methods(storage.Catalog{}, ""), nil)
+	methodtest.Check(t, Store{}.Methods(storage.Catalog{}, ""), map[string]string{
+		"POST /etcpve/nodes/{node}/aplinfo-update": "Proxmox VE updates the index only by pveam",
+		"POST /etcpve/template-sources":            "the sources of Proxmox VE are built in",
+	})
 }
 
 func TestProxmoxsIndexComesBeforeThatOfOldReleases(t *testing.T) {

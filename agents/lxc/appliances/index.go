@@ -1,12 +1,14 @@
 // Package appliances lists and downloads container templates.
 //
 // aplinfo.cfg names the sources: local directories or HTTP servers with an index. A server's index
-// must be signed by a key that the administrator has configured, and a template must match the
-// checksum in an index.
+// must be signed by a key of the source's keyring, and a template must match the checksum in an
+// index. There is no source by default, and none is contacted until somebody asks for an update or
+// a template.
 package appliances
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -15,6 +17,7 @@ import (
 	"slices"
 	"strings"
 
+	"etcpve/cfs/layout/draft"
 	"etcpve/cfs/layout/treefile"
 )
 
@@ -107,7 +110,7 @@ const File = "aplinfo.cfg"
 type Source struct {
 	At      string // a directory, or a URL
 	Index   string // the name of its index, if the source states it
-	Keyring string // of the keys that may sign its index
+	Keyring string // path or https URL of the keys that may sign its index
 }
 
 // Sources reads the list: a line each, with the file of the keys behind the place.
@@ -116,8 +119,15 @@ func (s Store) Sources() (all []Source, err error) {
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
 	}
+	if err != nil {
+		return nil, err
+	}
+	return parseSources(string(text))
+}
+
+func parseSources(text string) (all []Source, err error) {
 	n := 0
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(text) {
 		n++
 		line, _, _ = strings.Cut(line, "#")
 		words := strings.Fields(line)
@@ -137,15 +147,32 @@ func (s Store) Sources() (all []Source, err error) {
 		case filepath.IsAbs(one.At):
 		case !strings.HasPrefix(one.At, "http://") && !strings.HasPrefix(one.At, "https://"):
 			err = fmt.Errorf("%s:%d: %s is neither a directory nor a URL", File, n, one.At)
-		case !filepath.IsAbs(one.Keyring):
-			err = fmt.Errorf("%s:%d: a URL must be followed by the keyring file that verifies its index", File, n)
+		case !filepath.IsAbs(one.Keyring) && !strings.HasPrefix(one.Keyring, "https://"):
+			err = fmt.Errorf("%s:%d: a URL must be followed by the keyring file that verifies its index, as a path or an https URL", File, n)
 		}
 		if err != nil {
 			return nil, err
 		}
 		all = append(all, one)
 	}
-	return all, err
+	return all, nil
+}
+
+// addSource appends a line to the list, unless the list has that source.
+func (s Store) addSource(ctx context.Context, line string) error {
+	added, err := parseSources(line)
+	if err != nil {
+		return err
+	}
+	return draft.Edit(ctx, filepath.Join(s.Tree, File), 0o640, func(text string) (string, error) {
+		if all, err := parseSources(text); err != nil || slices.Contains(all, added[0]) {
+			return text, err
+		}
+		if text != "" && !strings.HasSuffix(text, "\n") {
+			text += "\n"
+		}
+		return text + line + "\n", nil
+	})
 }
 
 // Advice tells a user whose list of templates is empty how to fill it.
@@ -154,7 +181,7 @@ func (s Store) Advice() string {
 		return "the list of templates is empty: run 'pveam update'"
 	}
 	return fmt.Sprintf("there is no source of templates: add a directory, or a URL and its signing key, to %s and run 'pveam update'. "+
-		"For Proxmox's templates the line is 'http://download.proxmox.com/images /etc/pve/proxmox.gpg'; 'man pveam' shows how to get the key", filepath.Join(s.Tree, File))
+		"'man pveam' has the line for Proxmox's templates", filepath.Join(s.Tree, File))
 }
 
 // kept is where the index of a source is once it was read.

@@ -2,6 +2,7 @@ package appliances
 
 import (
 	"context"
+	"strings"
 
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
@@ -18,6 +19,19 @@ const Fetch = "aplinfo"
 func (s Store) Methods(c storage.Catalog, logs string) []method.Method {
 	return method.Table(schema.Keys{"storage": schema.Named("pve-storage-id").Must().Help("The storage to download the template to.")}, append(s.images(c, logs),
 		method.Method{At: "GET /nodes/{node}/aplinfo", Text: "List the container templates that are available for download.", OnNode: true, Do: s.show},
+		method.Method{At: "POST /etcpve/nodes/{node}/aplinfo-update", Text: "Update the node's index of container templates from their sources.", OnNode: true,
+			Needs: method.On("/nodes/{node}", "Sys.Modify"),
+			Do: func(ctx context.Context, _ *method.Call) (any, error) {
+				return nil, s.Update(ctx, func(string, ...any) {})
+			}},
+		method.Method{At: "POST /etcpve/template-sources", Text: "Add a source of container templates to aplinfo.cfg.", For: method.Root,
+			Keys: schema.Keys{
+				"location": word().Must().Help("URL or directory that has the templates and their index."),
+				"signers":  word().Help("Path or https URL of the OpenPGP keys that may sign the index. A directory needs none."),
+			},
+			Do: method.Silent(func(ctx context.Context, call *method.Call) error {
+				return s.addSource(ctx, strings.TrimSpace(call.Values["location"]+" "+call.Values["signers"]))
+			})},
 		method.Method{At: "POST /nodes/{node}/aplinfo", Tool: "pveam download <storage> <template>", Text: "Download a container template to a storage.", OnNode: true,
 			Needs: method.On("/storage/{storage}", "Datastore.AllocateTemplate"),
 			Keys:  tasks.Parameters(Fetch).With(schema.Keys{"storage": schema.Named("pve-storage-id").Must().Help("The storage to download the template to.")}),
@@ -25,6 +39,11 @@ func (s Store) Methods(c storage.Catalog, logs string) []method.Method {
 				r := task.Request{Type: Fetch, ID: call.Values["storage"], User: call.Caller.String(), Params: map[string]string{"template": call.Values["template"]}}
 				return task.Asking{Tree: c.Tree, Node: c.Node, LogDir: logs, Line: call.Line}.Answer(ctx, r)
 			}})...)
+}
+
+// word is the rule of a parameter that becomes one word of a line in File.
+func word() *schema.Property {
+	return schema.Matching(`[^\s#]+`).Expect("a URL or an absolute path, without spaces or '#'")
 }
 
 // Handlers are the tasks of a node.
@@ -41,7 +60,7 @@ func (s Store) show(context.Context, *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	list := []method.Record{}
+	list, newest := []method.Record{}, byShortName(all)
 	for _, a := range all {
 		r := method.Record{"template": a.Name(), "package": a.Package, "version": a.Version, "type": a.Type, "os": a.OS, "section": a.Section, "architecture": a.Architecture, "source": a.Source}
 		for key, text := range map[string]string{
@@ -49,6 +68,9 @@ func (s Store) show(context.Context, *method.Call) (any, error) {
 			"headline": a.Headline, "description": a.Description,
 		} {
 			r.Put(key, text)
+		}
+		if newest[a.shortName()] == a {
+			r["name"] = a.shortName()
 		}
 		list = append(list, r)
 	}

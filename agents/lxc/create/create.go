@@ -19,6 +19,7 @@ import (
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/verbs"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/lxc/appliances"
 	"etcpve/agents/lxc/node"
 	"etcpve/agents/lxc/setup"
 	"etcpve/agents/lxc/template"
@@ -37,6 +38,8 @@ const (
 type Maker struct {
 	At  node.Node
 	Dir string // where volumes are mounted while they are filled
+
+	Templates appliances.Store // for names such as debian/13
 
 	// Cloning returns the work that clones a container, for files with clone-from.
 	Cloning func(job.Job) verbs.Work
@@ -58,16 +61,17 @@ func (m Maker) do(verb func(work, context.Context) error) task.Handler {
 		if err != nil {
 			return err
 		}
-		return verb(work{verbs.Work{Job: m.At.Job(vmid, r.Params, log)}, filepath.Join(m.Dir, strconv.FormatUint(uint64(vmid), 10)), r.User == "root@pam", m.Cloning}, ctx)
+		return verb(work{verbs.Work{Job: m.At.Job(vmid, r.Params, log)}, filepath.Join(m.Dir, strconv.FormatUint(uint64(vmid), 10)), r.User == "root@pam", m.Cloning, m.Templates}, ctx)
 	}
 }
 
 // work is one task.
 type work struct {
 	verbs.Work
-	dir     string
-	byRoot  bool
-	cloning func(job.Job) verbs.Work
+	dir       string
+	byRoot    bool
+	cloning   func(job.Job) verbs.Work
+	templates appliances.Store
 }
 
 func (w work) create(ctx context.Context) error {

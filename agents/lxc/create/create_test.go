@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/lxc/appliances"
 	"etcpve/agents/lxc/node"
 	"etcpve/agents/storage"
 	"etcpve/cfs/layout"
@@ -56,7 +57,7 @@ func newScene(t *testing.T) scene {
 			Files: conf.Files{Tree: tree, Node: "n1", Kind: layout.LXC, Locks: filepath.Join(run, "lock")}, RunDir: run,
 			Catalog: storage.Catalog{Tree: tree, Node: "n1", Run: host.System{}, Locks: filepath.Join(run, "storage"),
 				Plugins: map[string]storage.Plugin{"dir": dir.Plugin{Run: host.System{}}}},
-		}, Dir: filepath.Join(run, "create"),
+		}, Dir: filepath.Join(run, "create"), Templates: appliances.Store{Tree: tree, Dir: filepath.Join(run, "apl-info")},
 	}
 	if out, err := exec.Command("../../../contrib/guest/make-template", s.template).CombinedOutput(); err != nil {
 		t.Fatalf("make-template: %v\n%s", err, out)

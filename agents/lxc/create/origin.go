@@ -16,6 +16,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/datastore/pxar"
+	"etcpve/cfs/format/schema"
 )
 
 // An origin is what a container is made from.
@@ -32,20 +33,20 @@ type origin interface {
 	fill(context.Context, *template.Target) (*template.Image, error)
 }
 
-// source finds what the container is made from: a file of the node, an image that a registry
-// has, or a backup in a datastore.
+// source finds what the container is made from: a file of the node, a published template, an image
+// that a registry has, or a backup in a datastore.
 func (w work) source(ctx context.Context) (origin, error) {
 	name := cmp.Or(w.Text("ostemplate"), w.Text("archive"))
 	switch {
 	case name == "":
 		return nil, errors.New("ostemplate: required to create a container")
+	case schema.IsImageName(name):
+		return download{name, func(ctx context.Context) (*os.File, error) { return w.templates.Open(ctx, name, w.Log.Printf) }}, nil
 	case strings.HasPrefix(name, template.Scheme):
-		w.Log.Printf("pulling '%s'", name)
-		image, err := template.PullFile(ctx, w.Catalog.Tree, name)
-		if err != nil {
-			return nil, err
-		}
-		return file{image, fmt.Sprintf("/proc/self/fd/%d", image.Fd()), name}, nil
+		return download{name, func(ctx context.Context) (*os.File, error) {
+			w.Log.Printf("pulling '%s'", name)
+			return template.PullFile(ctx, w.Catalog.Tree, name)
+		}}, nil
 	case filepath.IsAbs(name):
 		if err := w.Catalog.CheckResponds(ctx, name); err != nil {
 			return nil, err
@@ -119,6 +120,29 @@ func (f file) read(ctx context.Context, member func(context.Context, io.Reader) 
 
 func (f file) fill(ctx context.Context, to *template.Target) (*template.Image, error) {
 	return to.Fill(ctx, f.path)
+}
+
+// A download is a template or an image on a server. It is fetched only when the volumes are
+// filled, so that the container's VMID is taken meanwhile.
+type download struct {
+	name  string
+	fetch func(context.Context) (*os.File, error)
+}
+
+var errNoBackup = errors.New("a template or image from a server is not a backup")
+
+func (d download) String() string                         { return d.name }
+func (download) Close() error                             { return nil }
+func (download) settings(context.Context) (string, error) { return "", errNoBackup }
+func (download) firewall(context.Context) (string, error) { return "", errNoBackup }
+
+func (d download) fill(ctx context.Context, to *template.Target) (*template.Image, error) {
+	f, err := d.fetch(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return to.Fill(ctx, fmt.Sprintf("/proc/self/fd/%d", f.Fd()))
 }
 
 // A snapshot is a backup in a datastore.

@@ -189,18 +189,33 @@ func (s *Server) Open(method, path, headers string, body io.Reader) *http.Respon
 // answers begin with behind {"data": of which "" is not asked.
 func (s *Server) Want(steps [][3]string) {
 	s.t.Helper()
+	s.want(Root, steps)
+}
+
+// WantInPerson is Want for methods that take no token: root has a ticket.
+func (s *Server) WantInPerson(steps [][3]string) {
+	s.t.Helper()
+	ticket, err := s.t.Who.Ticket("root@pam")
+	s.t.Must(err)
+	token, err := s.t.Who.CSRFToken("root@pam")
+	s.t.Must(err)
+	s.want("Cookie: PVEAuthCookie="+url.QueryEscape(ticket)+"\nCSRFPreventionToken: "+token, steps)
+}
+
+func (s *Server) want(root string, steps [][3]string) {
+	s.t.Helper()
 	for _, step := range steps {
 		method, path, _ := strings.Cut(step[0], " ")
 		path, form, _ := strings.Cut(path, " ")
 		values, err := url.ParseQuery(form)
 		s.t.Must(err)
-		for i, who := range []string{Root, Ann} {
+		for i, who := range []string{root, Ann} {
 			if step[i+1] == "" {
 				continue
 			}
 			_, body := s.Ask(method, "/api2/json"+path, who+"\nContent-Type: application/x-www-form-urlencoded", values)
 			if body = strings.TrimPrefix(body, `{"data":`); !strings.HasPrefix(body, step[i+1]) {
-				s.t.Errorf("%s as %s:\n%s\nwant\n%s", step[0], who[27:], body, step[i+1])
+				s.t.Errorf("%s as %s:\n%s\nwant\n%s", step[0], []string{"root", "ann"}[i], body, step[i+1])
 			}
 		}
 	}

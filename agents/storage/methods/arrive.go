@@ -26,6 +26,9 @@ import (
 	"etcpve/cfs/format/tasks"
 )
 
+// accessNetwork is what a user needs to have a node contact a server.
+var accessNetwork = method.Need{Or: []method.Need{{Path: "/", Privileges: []string{"Sys.Audit", "Sys.Modify"}}, {Path: "/nodes/{node}", Privileges: []string{"Sys.AccessNetwork"}}}}
+
 // arrivals are the methods by which files come to a storage.
 func (d domain) arrivals() []method.Method {
 	const one = " /nodes/{node}/storage/{storage}"
@@ -34,14 +37,13 @@ func (d domain) arrivals() []method.Method {
 		"filename": schema.Text().Long(255).Must().Help("Name of the file on the storage. Characters that are not allowed are replaced with underscores."),
 	}.With(tasks.ChecksumKeys())
 	file["content"].Format.Name = "pve-storage-content"
-	network := method.Need{Or: []method.Need{{Path: "/", Privileges: []string{"Sys.Audit", "Sys.Modify"}}, {Path: "/nodes/{node}", Privileges: []string{"Sys.AccessNetwork"}}}}
 	certificates := tasks.Parameters(downloadTask)[keyTrust]
 	return []method.Method{
 		{At: "POST" + one + "/upload", Text: "Upload a file to a storage.", OnNode: true, Take: d.upload, Needs: method.On("/storage/{storage}", "Datastore.AllocateTemplate"),
 			Keys: file.With(schema.Keys{"tmpfilename": schema.Matching("/var/tmp/pveupload-[0-9a-f]+").Help("Accepted for compatibility; has no effect.")})},
 		{At: "POST" + one + "/download-url", Text: "Download a file from a URL to a storage. The node does the download.", OnNode: true, Do: d.download,
-			Needs: append(method.On("/storage/{storage}", "Datastore.AllocateTemplate"), network), Keys: file.With(tasks.Parameters(downloadTask))},
-		{At: "GET /nodes/{node}/query-url-metadata", Text: "Show the file name, MIME type and size of the file at a URL.", OnNode: true, Do: d.query, Needs: []method.Need{network}, Keys: schema.Keys{
+			Needs: append(method.On("/storage/{storage}", "Datastore.AllocateTemplate"), accessNetwork), Keys: file.With(tasks.Parameters(downloadTask))},
+		{At: "GET /nodes/{node}/query-url-metadata", Text: "Show the file name, MIME type and size of the file at a URL.", OnNode: true, Do: d.query, Needs: []method.Need{accessNetwork}, Keys: schema.Keys{
 			"url": schema.Matching("https?://.*").Must().Help("The URL to query."), "verify-certificates": certificates,
 		}},
 		{At: "GET" + one + "/identity", Text: "Show an ID for the location behind a storage. A shared storage has the same ID on every node.", OnNode: true, Do: d.identity, Needs: method.OneOn("/storage/{storage}", seers...)},
@@ -51,11 +53,10 @@ func (d domain) arrivals() []method.Method {
 // strange are signs that names should not have.
 var strange = regexp.MustCompile(`[^-a-zA-Z0-9_.]`)
 
-// targetVolume returns the volume that a call names, and where its file is to be stored.
-func (d domain) targetVolume(ctx context.Context, c *method.Call) (id string, to destination, err error) {
-	content, name := c.Values["content"], c.Values["filename"]
+// targetVolume returns the volume for a file that arrives under a name, and where it is to be stored.
+func (d domain) targetVolume(ctx context.Context, storageID, content, name string) (id string, to destination, err error) {
 	name = strange.ReplaceAllString(name[strings.LastIndexAny(name, `/\`)+1:], "_")
-	s, _, err := d.Activate(ctx, c.Values["storage"])
+	s, _, err := d.Activate(ctx, storageID)
 	if err == nil {
 		err = s.Keeps(content)
 	}
@@ -126,7 +127,7 @@ const (
 
 // upload keeps a file as it comes. The task gives it its name, if it is what it should be.
 func (d domain) upload(ctx context.Context, c *method.Call, file io.Reader) (any, error) {
-	id, to, err := d.targetVolume(ctx, c)
+	id, to, err := d.targetVolume(ctx, c.Values["storage"], c.Values["content"], c.Values["filename"])
 	if err != nil {
 		return nil, err
 	}

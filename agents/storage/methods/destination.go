@@ -34,9 +34,8 @@ func (d domain) destinationOf(volume string) (to destination, err error) {
 		return to, err
 	}
 	content, _, _ := strings.Cut(id.Name, "/")
-	ending := strings.TrimPrefix(filepath.Ext(id.Name), ".")
-	if slices.Contains([]string{storage.ISO, storage.Import}, content) && slices.Contains(compressed.Endings(), ending) {
-		to.compression, id.Name = ending, strings.TrimSuffix(id.Name, "."+ending)
+	if content == storage.ISO || content == storage.Import {
+		id.Name, to.compression = compressed.CutEnding(id.Name)
 	}
 	if stem, isImg := strings.CutSuffix(id.Name, ".img"); isImg && content == storage.Import {
 		to.isNamedByContent, id.Name = true, stem+".raw"
@@ -58,6 +57,16 @@ func (to destination) paths() (all []string) {
 		all = append(all, to.pathFor(format))
 	}
 	return all
+}
+
+// existing returns the name of a file that is at one of those paths.
+func (to destination) existing() (name string, exists bool) {
+	for _, path := range to.paths() {
+		if _, err := os.Stat(path); err == nil {
+			return filepath.Base(path), true
+		}
+	}
+	return "", false
 }
 
 // install decompresses and checks a file that has arrived, and gives it its name. If that fails, the file is removed.

@@ -66,14 +66,12 @@ func (d domain) query(ctx context.Context, c *method.Call) (any, error) {
 
 // download has a task fetch a file.
 func (d domain) download(ctx context.Context, c *method.Call) (any, error) {
-	id, to, err := d.targetVolume(ctx, c)
+	id, to, err := d.targetVolume(ctx, c.Values["storage"], c.Values["content"], c.Values["filename"])
 	if err != nil {
 		return nil, err
 	}
-	for _, at := range to.paths() {
-		if _, err := os.Stat(at); err == nil {
-			return nil, fmt.Errorf("refusing to override existing file '%s'", path.Base(at))
-		}
+	if file, exists := to.existing(); exists {
+		return nil, fmt.Errorf("refusing to override existing file '%s'", file)
 	}
 	if packed := c.Values[keyPacked]; packed != "" && !slices.Contains(compressed.Endings(), packed) {
 		return nil, method.BadParameter(map[string]string{keyPacked: "expected one of " + strings.Join(compressed.Endings(), ", ")})

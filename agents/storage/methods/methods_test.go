@@ -41,6 +41,9 @@ func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
 		"POST /etcpve/nodes/{node}/storage/{storage}/pull": "datastores are copied",
 
 		"POST /storage: bucket": "of s3",
+
+		"GET /etcpve/cloud-images":                                "cloud images have names",
+		"POST /etcpve/nodes/{node}/storage/{storage}/cloud-image": "cloud images have names",
 	}
 	for key := range strings.FieldsSeq("access-key as-of endpoint object-lock path-style region secret-key") {
 		own["POST /storage: "+key], own["PUT /storage/{storage}: "+key] = "of s3", "of s3"

@@ -415,6 +415,8 @@ func TestCommandsAreThoseOfProxmoxVE(t *testing.T) {
 		"file-restore list":    "the backup client has it there",
 		"file-restore extract": "the backup client has it there",
 		"file-restore mount":   "the backup client has it there",
+		"cloud-image list":     "cloud images have names",
+		"cloud-image download": "cloud images have names",
 		"pull":                 "datastores are copied",
 		"collect":              "datastores have no server that does it",
 		"check":                "datastores have no server that does it",

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"etcpve/agents/kit/compressed"
 	"etcpve/agents/qemu/archive/ovf"
 	"etcpve/agents/qemu/verbs"
 	"etcpve/agents/storage"
@@ -105,7 +106,12 @@ func (o origin) machine() (ovf.Machine, error) {
 		return ovf.Machine{}, err
 	}
 	defer f.Close()
-	switch strings.ToLower(filepath.Ext(o.path)) {
+	plain, compression := compressed.CutEnding(strings.ToLower(o.path))
+	kind := filepath.Ext(plain)
+	if compression != "" && (kind == ".ovf" || kind == ".ova") {
+		return ovf.Machine{}, fmt.Errorf("'%s' is compressed with %s: decompress it first", o.path, compression)
+	}
+	switch kind {
 	case ".ovf":
 		return ovf.Parse(io.LimitReader(f, maxManifest))
 	case ".ova":
@@ -197,6 +203,9 @@ func selfContained(path string) error {
 		if info, err := os.Lstat(path); err != nil || !info.Mode().IsRegular() {
 			return errors.Join(err, fmt.Errorf("'%s' is not a file", path))
 		}
+	}
+	if _, compression := compressed.CutEnding(path); compression != "" {
+		return nil // the task checks it after decompressing it
 	}
 	_, head, err := image.Detect(path)
 	if err == nil && head.Backing != "" {

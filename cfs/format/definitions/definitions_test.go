@@ -162,6 +162,7 @@ openid: sso
 	"priv/notifications.cfg":        "smtp: relay\n\tpassword secret\n\ngotify: push\n\ttoken abc\n",
 	"virtual-guest/cpu-models.conf": "cpu-model: web\n\tflags +aes;-pcid\n\thv-vendor-id proxmox\n\tphys-bits host\n\treported-model EPYC-Rome\n",
 	"priv/acme/plugins.cfg":         "dns: cf\n\tapi cf\n\tdata Q0ZfVG9rZW49YWJj\n\tvalidation-delay 30\n\nstandalone: standalone\n",
+	"cloud-images.cfg":              "image: debian/13\n\turl http://192.0.2.1:8080/a.img.xz\n\tchecksum https://example.org/SHA256SUMS\n\nhidden: ubuntu/22.04\n",
 	"mapping/directory.cfg":         "share\n\tmap node=n1,path=/srv/share\n",
 	"ceph/cluster.cfg":              "cluster: ceph\n\tnetwork 192.0.2.0/24\n\nnode: n1\n\tservices mon,mgr\n\nosd: n1-a\n\tnode n1\n\tfile 4G\n",
 }
@@ -197,6 +198,10 @@ func TestWhatIsRefused(t *testing.T) {
 		{"alerts.cfg", "heartbeat: ab\n\turl example.org\n", "http or https URL"},
 		{"ha/resources.cfg", "vm: 100\n\tstate running\n", "enumeration"},
 		{"ha/resources.cfg", "vm: web\n", "VM ID"},
+		{"cloud-images.cfg", "hidden: debian\n", "DISTRIBUTION/RELEASE"},
+		{"cloud-images.cfg", "image: a/1\n\turl https://example.org/a.img\n", "checksum"},
+		{"cloud-images.cfg", "image: a/1\n\tchecksum http://example.org/SHA256SUMS\n", "the https URL of a list"},
+		{"cloud-images.cfg", "image: a/1\n\turl https://ann:secret@example.org/a.img\n", "without a user"},
 		{"ha/rules.cfg", "node-affinity: ab\n\tresources vm:100\n", "nodes"},
 		{"mapping/pci.cfg", "gpu\n\tmap node=n1\n", "id"},
 		{"sdn/zones.cfg", "simple: toolongname\n", "8 characters"},

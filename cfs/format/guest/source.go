@@ -28,14 +28,14 @@ func SourceKeys(kind layout.Kind) s.Keys {
 	}
 	keys := s.Keys{CloneFrom: s.Nested(clone).Help("The template to clone.")}
 	if kind == layout.LXC {
-		keys[OSTemplate] = s.Named("pve-volume-id-or-absolute-path").Long(255).Help("The template archive or image to unpack.")
+		keys[OSTemplate] = s.Named("pve-volume-id-or-absolute-path").Long(255).Help("The template to unpack: a volume ID, a name such as debian/13, docker://HOST/NAME:TAG, or a path on the node (root only).")
 	}
 	return keys
 }
 
 // importKeys are the options of a drive that asks for a copy of an image.
 var importKeys = s.Keys{
-	"import-from": s.Named("pve-volume-id-or-absolute-path").Help("Disk image to copy into the new volume: a volume ID, a URL, or a path on the node (root only)."),
+	"import-from": s.Named("pve-volume-id-or-absolute-path").Help("Disk image to copy into the new volume: a volume ID, the name of a cloud image such as debian/13, a URL, or a path on the node (root only)."),
 	"checksum":    s.Matching(`sha256:[0-9a-fA-F]{64}|sha512:[0-9a-fA-F]{128}`).Help("Checksum of an image that import-from downloads, as sha256:HEX or sha512:HEX."),
 }
 
@@ -82,11 +82,11 @@ var secretURL = regexp.MustCompile(`://([^/\s]*@\S*/|\S*\?)`)
 // HasSecretURL reports whether a value has a URL with credentials or a query.
 func HasSecretURL(value string) bool { return secretURL.MatchString(value) }
 
-// CheckDownload refuses a URL without a checksum or with a password, and a checksum without a URL.
+// CheckDownload refuses a URL without a checksum or with a password, and a checksum of what is not downloaded.
 func CheckDownload(source, checksum string) error {
 	if !IsURL(source) {
-		if checksum != "" {
-			return errors.New("checksum is only for import-from with a URL")
+		if checksum != "" && !s.IsImageName(source) {
+			return errors.New("checksum is only for import-from with a URL or the name of a cloud image")
 		}
 		return nil
 	}

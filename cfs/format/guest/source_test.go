@@ -16,6 +16,10 @@ func TestLinesThatAskForASystemAreChecked(t *testing.T) {
 	}{
 		{layout.QEMU, "clone-from: 900,full=1,storage=local", ""},
 		{layout.QEMU, "scsi0: local:8,import-from=https://example.org/a.img" + sum, ""},
+		{layout.QEMU, "scsi0: local:8,import-from=debian/13", ""},
+		{layout.QEMU, "scsi0: local:8,import-from=debian/13" + sum, ""},
+		{layout.QEMU, "scsi0: local:8,import-from=images/disk.qcow2", "import-from"},
+		{layout.LXC, "ostemplate: ubuntu/24.04\nrootfs: local:1", ""},
 		{layout.LXC, "ostemplate: docker://alpine:3\nrootfs: local:1", ""},
 		{layout.LXC, "ostemplate: docker://alpine@sha256:0123\nrootfs: local:1", ""},
 		{layout.LXC, "ostemplate: docker://joe:x@example.org/alpine:3", "must not contain a user, a password or a query"},

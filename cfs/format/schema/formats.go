@@ -99,6 +99,7 @@ var formats = map[string]check{
 	"timezone":           match(`[A-Za-z0-9_+-]+(/[A-Za-z0-9_+-]+){0,2}`, "invalid time zone '%s'"),
 	"pve-ct-timezone":    either("invalid time zone '%s'", oneOf("host"), match(`[A-Za-z0-9_+-]+(/[A-Za-z0-9_+-]+){0,2}`, "")),
 	"local-time":         localTime,
+	"image-name":         imageName,
 	"urlencoded":         urlEncoded,
 	"pve-day-of-week":    oneOf("mon", "tue", "wed", "thu", "fri", "sat", "sun"),
 	"pve-calendar-event": calendarEvent,
@@ -123,7 +124,7 @@ var formats = map[string]check{
 	"pve-ha-resource-or-vm-id":            match(`([a-z]+:)?\S+`, "value does not look like a valid ha resource id"),
 	"pve-task-status-type":                oneOf("ok", "error", "warning", "unknown"),
 
-	"pve-volume-id-or-absolute-path": volumeOrPath,
+	"pve-volume-id-or-absolute-path": imageSource,
 	"pve-volume-id-or-qm-path":       either("unable to parse volume ID '%s'", oneOf("none", "cdrom"), volumeOrPath),
 	"pve-phys-bits":                  physBits,
 	"pve-cpuset":                     match(`\d+(-\d+)?(,\d+(-\d+)?)*`, "unable to parse cpuset option"),

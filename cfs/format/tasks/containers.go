@@ -33,7 +33,7 @@ func containerPowerTypes() []Type {
 func containerCreateTypes() []Type {
 	create := Type{Name: "vzcreate", Text: "Create a container from a template or an image.", UndoneBy: "vzdestroy",
 		Keys: createKeys(layout.LXC).With(schema.Keys{
-			"ostemplate":           schema.Text().Long(255).Must().Help("The container template, OCI image or backup: a volume ID, a path, or docker://HOST/NAME:TAG."),
+			"ostemplate":           schema.Text().Long(255).Must().Help("The container template, OCI image or backup: a volume ID, a name such as debian/13, a path, or docker://HOST/NAME:TAG."),
 			"restore":              schema.Bool().Help("Treat ostemplate as a backup, and restore the container with its settings."),
 			"force":                schema.Bool().Help("With restore: overwrite an existing stopped container. It is replaced only after the restore has completed."),
 			"unique":               schema.Bool().Needs("restore").Help("Assign new MAC addresses to the restored guest."),
