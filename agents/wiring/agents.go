@@ -22,6 +22,7 @@ import (
 	"etcpve/agents/files"
 	firewallmethods "etcpve/agents/firewall/methods"
 	firewall "etcpve/agents/firewall/node"
+	"etcpve/agents/gitops"
 	"etcpve/agents/guest/kinds"
 	guestmethods "etcpve/agents/guest/methods"
 	hamethods "etcpve/agents/ha/methods"
@@ -262,6 +263,7 @@ func (p env) methods(who *access.Authenticator, log *slog.Logger) []method.Metho
 		p.sdnClusterMethods(),
 		p.aboutFiles(who, log),
 		alerts.Table(p.Tree),
+		gitops.Methods(p.Tree),
 		maintenance.Table(p.maintenance(who, log)),
 	)
 }

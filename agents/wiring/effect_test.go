@@ -40,6 +40,7 @@ var readersOfFiles = map[string]string{
 	"remote-replication.cfg":        "agents/replication/remote agents/guest/replica",
 	"domains.cfg":                   "agents/access plugins/realm",
 	"alerts.cfg":                    "agents/alerts",
+	"cloud-images.cfg":              "agents/storage/cloudimage",
 	"maintenance.cfg":               "cfs/format/maintenance",
 	"status.cfg":                    "agents/statistics",
 	"ha/resources.cfg":              "agents/ha",
@@ -213,6 +214,7 @@ var filesOfMethods = map[string]string{
 	`/cluster/ha/resources`: "ha/resources.cfg", `/cluster/options`: "datacenter.cfg", ` /storage`: "storage.cfg", `/cluster/(backup|jobs)|/etcpve/jobs`: "jobs.cfg", `/cluster/replication`: "replication.cfg",
 	`/access/domains(/\{realm\})?$`: "domains.cfg", `/cluster/metrics/server`: "status.cfg", `/cluster/mapping/pci`: "mapping/pci.cfg",
 	`/cluster/mapping/usb`: "mapping/usb.cfg", `/cluster/mapping/dir`: "mapping/directory.cfg", `/cluster/notifications`: "notifications.cfg",
+	`/etcpve/profiles/vm`: noeffect.VM, `/etcpve/profiles/ct`: noeffect.Container,
 	`/etcpve/alerts`: "alerts.cfg", `/etcpve/maintenance/(policies|update$)`: "maintenance.cfg", `/custom-cpu-models`: "virtual-guest/cpu-models.conf", `/cluster/acme/plugins`: "priv/acme/plugins.cfg", `/etcpve/replication/jobs(/\{vmid\})?$`: "remote-replication.cfg",
 }
 

@@ -51,3 +51,25 @@ func TestJobsThatBringUsers(t *testing.T) {
 		{"GET /cluster/jobs/realm-sync", `[]}`, ""},
 	})
 }
+
+func TestProfiles(t *testing.T) {
+	tree, s := serve(t)
+	tree.Put("virtual-guest/profiles.cfg", "# by hand\nct: small\n\tonboot\n")
+	tree.Put("nodes/n1/qemu-server/100.conf", "use: small\n")
+	const denied = `null,"message":"Permission check failed`
+	s.WantInPerson([][3]string{
+		{"PUT /etcpve/profiles/vm/small cores=2", `null,"message":"VM profile 'small' does not exist"`, denied},
+		{"POST /etcpve/profiles/vm id=small&cores=2&memory=512", `null}`, denied},
+		{"POST /etcpve/profiles/vm id=small", `null,"message":"VM profile 'small' already exists"`, ""},
+		{"POST /etcpve/profiles/vm id=other&name=web", `null,"message":"Parameter verification failed`, ""},
+		{"PUT /etcpve/profiles/vm/small cores=4&delete=memory", `null}`, ""},
+		{"PUT /etcpve/profiles/vm/small delete=swap", `null,"message":"Parameter verification failed`, ""},
+		{"GET /etcpve/profiles/vm", `[{"cores":4,"id":"small"}]`, denied},
+		{"GET /etcpve/profiles/ct", `[{"id":"small","onboot":1}]`, ""},
+		{"DELETE /etcpve/profiles/vm/small", `null,"message":"`, denied}, // VM 100 uses it
+		{"DELETE /etcpve/profiles/ct/small", `null}`, ""},
+	})
+	if got, want := tree.Read("virtual-guest/profiles.cfg"), "# by hand\nvm: small\n\tcores 4\n\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -26,6 +26,18 @@ func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
 		"POST /cluster/config/join: hostname":      "no option of a command begins it",
 		"POST /cluster/config/join: fingerprint":   "the same pattern, by its name",
 		"POST /etcpve/invitation":                  "what pvecm joininfo prints, for who joins by the API",
+
+		"POST /etcpve/witness":   "Proxmox VE has only pvecm for it",
+		"DELETE /etcpve/witness": "Proxmox VE has only pvecm for it",
+
+		"GET /etcpve/profiles/vm":         "profiles are our own",
+		"POST /etcpve/profiles/vm":        "profiles are our own",
+		"PUT /etcpve/profiles/vm/{id}":    "profiles are our own",
+		"DELETE /etcpve/profiles/vm/{id}": "profiles are our own",
+		"GET /etcpve/profiles/ct":         "profiles are our own",
+		"POST /etcpve/profiles/ct":        "profiles are our own",
+		"PUT /etcpve/profiles/ct/{id}":    "profiles are our own",
+		"DELETE /etcpve/profiles/ct/{id}": "profiles are our own",
 	})
 }
 

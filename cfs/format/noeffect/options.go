@@ -2,7 +2,7 @@ package noeffect
 
 // Places that take the keys of a file.
 const (
-	vm         = VM + "|POST /nodes/*/qemu|P* /nodes/*/qemu/*/config"
+	vm         = VM + "|POST /nodes/*/qemu|P* /nodes/*/qemu/*/config|POST /etcpve/profiles/vm|PUT /etcpve/profiles/vm/*"
 	node       = Node + "|PUT /nodes/*/config"
 	datacenter = "datacenter.cfg|PUT /cluster/options"
 	storage    = "storage.cfg|POST /storage|PUT /storage/*"
