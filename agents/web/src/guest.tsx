@@ -246,9 +246,11 @@ const unlock = (g: Resource) =>
 const makeTemplate = (g: Resource) =>
 	sure({ to: nameOf(g), name: t("toTemplate"), text: t("sureTemplate", nameOf(g)), call: ["POST", `${guestPath(g)}/template`] });
 
-const destroy = (g: Resource) =>
-	guestForm(g, "remove", "DELETE ", {
-		text: t("sureRemove", nameOf(g)),
+async function destroy(g: Resource) {
+	// A user who may not read this option is told of the worse case.
+	const days = (await ask<Typed>("GET", "/cluster/options"))["trash-days"];
+	await guestForm(g, "remove", "DELETE ", {
+		text: Number(days) > 0 ? t("sureRemoveToTrash", nameOf(g), Number(days)) : t("sureRemove", nameOf(g)),
 		body: () => (
 			<>
 				<Losses of={g} />
@@ -261,6 +263,7 @@ const destroy = (g: Resource) =>
 		bad: true,
 		done: () => go("guests"),
 	});
+}
 
 /** The volumes that go with a guest, and the backup that it could come back from. */
 function Losses({ of: g }: { of: Resource }) {
@@ -286,6 +289,8 @@ function Losses({ of: g }: { of: Resource }) {
 		</>
 	);
 }
+
+const migrateAway = async (g: Resource) => (await import("./views/remote-migration")).migrateAway(g);
 
 const recover = async (g: Resource) => (await import("./views/recovery")).showRecovery(g);
 
@@ -315,6 +320,7 @@ export function otherOffers(g: Resource, hasSnapshots = true): Offers {
 		offer("backUp", "VM.Backup", backUp),
 		offer("clone", "VM.Clone", clone),
 		offer("migrate", "VM.Migrate", migrate, onlineNodes().length < 2),
+		offer("migrateAway", "VM.Migrate", migrateAway),
 		offer("tags", "VM.Config.Options", editTags),
 		offer("highAvailability", "Sys.Console", manage, !!g.template),
 		!!g.lock && isRoot() && offer("unlock", "", unlock),

@@ -17,6 +17,8 @@ pvesh create /cluster/mapping/dir --id media --map node=n1,path=/run/etcpve
 pvesh create /cluster/mapping/pci --id gpu --map node=n1,path=0000:77:00.0,id=1234:5678
 pvesh create /cluster/mapping/usb --id stick --map node=n1,id=1234:5678
 pvesh create /cluster/qemu/custom-cpu-models --cputype old --reported-model kvm64
+pvesh create /etcpve/profiles/vm --id small --cores 1
+pvesh create /etcpve/profiles/ct --id small --cores 1
 cat >nodes/n1/qemu-server/112.conf <<END
 #Notes about **this** VM
 name: devices

@@ -111,6 +111,7 @@ const suggested: [RegExp, Source][] = [
 	[/^pool$/, listed("/nodes/{node}/scan/zfs", "pool")],
 	[/^target$/, async (subject) => (subject.values?.portal ? listed("/nodes/{node}/scan/iscsi", "target", "", ({ portal }) => ({ portal }))(subject) : [])],
 	[/^schedule$/, async () => ["*/15", "hourly", "21:00", "mon..fri 02:00", "sun 01:00", "monthly"].map((event) => choice(event, valueName("schedule", event)))],
+	[/^use$/, (subject) => listed(`/etcpve/profiles/${subject.scope === "lxc" ? "ct" : "vm"}`, "id")(subject)],
 	[/^timezone$/, async () => Intl.supportedValuesOf("timeZone").map((zone) => choice(zone))],
 ];
 

@@ -40,7 +40,7 @@ export const isSecret = (name: string) => /password|secret|^(client-key|eab-hmac
 /** Fields whose description adds nothing to their label, or is about the encoded value. */
 const obvious =
 	/^(id|tags|hotplug|compress|ostype|node|vmid|newid|comments?|description|sshkeys|expire|enable|disable|firstname|lastname|email|users|groups|roles|tokens)$/;
-const isLong = (name: string) => /^(description|notes|ssh-public-keys|sshkeys|certificates|key|keyring|data|body)$/.test(name);
+const isLong = (name: string) => /^(description|notes|ssh-public-keys|sshkeys|certificates|key|keyring|data|body|known-hosts|allowed-signers)$/.test(name);
 export const isOn = (value: unknown) => /^(1|on|yes|true)$/i.test(String(value));
 
 /** Switches whose default depends on more than the form knows. They offer the default as a third choice. */

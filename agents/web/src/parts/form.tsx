@@ -102,6 +102,8 @@ const manuals: Record<string, string> = {
 	pools: "pveum.1",
 	storage: "storage.cfg.5",
 	ha: "etcpve-ha.7",
+	gitops: "etcpve-gitops.7",
+	profiles: "profiles.cfg.5",
 	alerts: "alerts.cfg.5",
 	jobs: "jobs.cfg.5",
 	maintenance: "etcpve-maintenance.7",

@@ -55,6 +55,7 @@ const shapes: Record<string, string> = {
 	permissions: "M3.5 7h9v7h-9zM5.5 7V5c0-4 5-4 5 0v2",
 	highAvailability: "M1.5 8H5l1.5-5 3 10L11 8h3.5",
 	replication: "M2 5h11l-3-3M14 11H3l3 3",
+	alerts: "M8 2l6.5 11.5h-13zM8 6.5v3M8 11.5v.1",
 	notifications: "M2.5 12L4 10V7c0-6 8-6 8 0v3l1.5 2zM7 14h2",
 	cloudInit: "M4.5 12.5a3 3 0 0 1 0-6 3.6 3.6 0 0 1 7 0 3 3 0 0 1 0 6z",
 	past: "M8 2a6 6 0 1 0 .01 0M8 5v3l2 2",

@@ -16,6 +16,7 @@ import { newDisk } from "../parts/volumes";
 import { go } from "../router";
 import { diskContent, nameOf, onlineNodes, snapshot } from "../store";
 import { t } from "../texts";
+import { SystemSetting } from "./catalogue";
 import { Addresses, Bus, Card, DiskSwitches, freeKey, isCD, isDrive, Medium, NewVolume, onBus, VolumeSetting } from "./device-fields";
 
 const firstStorage = (kind: string, node = "") => storagesFor(snapshot().resources ?? [], { node, content: diskContent(kind) })[0]?.value ?? "";
@@ -123,7 +124,7 @@ function Container({ values, set }: Editor) {
 		<>
 			<General name="hostname" />
 			<Part title="system">
-				<VolumeSetting name="ostemplate" label={t("template")} node={node} content="vztmpl" required />
+				<SystemSetting name="ostemplate" label={t("template")} node={node} content="vztmpl" required />
 				<span />
 				<NewPassword label={t("rootPassword")} />
 				<Setting name="ssh-public-keys" help="" />
@@ -279,9 +280,9 @@ function Source({ disk, storage }: { disk?: string; storage: string }) {
 	return (
 		<>
 			<Setting name="source" rule={{}} long set={choose} control={Radios} choices={sources} />
-			{values.source === "iso" && <Medium name="ide2" node={values.node ?? ""} />}
+			{values.source === "iso" && <Medium name="ide2" node={values.node ?? ""} uploads />}
 			{values.source === "image" && (
-				<VolumeSetting
+				<SystemSetting
 					name="image"
 					label={t("diskImage")}
 					node={values.node ?? ""}

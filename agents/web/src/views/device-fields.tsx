@@ -1,12 +1,15 @@
 // The fields of a guest's disks, drives and network devices. Creating a guest and changing its hardware use the same ones.
 
+import type { ComponentChildren } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { bytes, sizeOf } from "../numbers";
 import { type Choice, type ControlProps, named, Options, storagesFor } from "../parts/choices";
 import { Field, Switch } from "../parts/field";
 import { type Editor, keysOf, Setting, Settings, type Typed, useEditor, usePlaced } from "../parts/form";
 import { split, withKey } from "../parts/propertystring";
+import { UploadButton } from "../parts/upload-button";
 import { formatOn, useVolumes, type Volume } from "../parts/volumes";
+import { may } from "../rights";
 import { diskContent, useStore } from "../store";
 import { labelOf, t } from "../texts";
 
@@ -74,12 +77,17 @@ export function NewVolume({ name, kind, node, sized = true, label }: Where & { n
 
 const volumeChoice = (v: Volume): Choice => ({ value: v.volid, text: `${v.volid.replace(/^[^/]*\//, "")} – ${v.volid.split(":")[0]}, ${bytes(v.size)}` });
 
-type VolumeProps = {
+export type VolumeProps = {
 	name: string;
 	label: string;
 	node: string;
 	content: string;
+	/** Choices before and after the files. */
 	first?: Choice[];
+	last?: Choice[];
+	/** A file can be uploaded from the form. The children are further buttons. */
+	uploads?: boolean;
+	children?: ComponentChildren;
 	required?: boolean;
 	help?: string;
 	set?: (value: string) => void;
@@ -87,15 +95,27 @@ type VolumeProps = {
 };
 
 /** One of the files of a kind on a node's storages. */
-export function VolumeSetting({ node, content, first = [], help = "", ...setting }: VolumeProps) {
+export function VolumeSetting({ node, content, first = [], last = [], help = "", uploads, children, ...setting }: VolumeProps) {
 	const volumes = useVolumes(node, content).volumes?.filter((v) => !/\.ov[af]$/.test(v.volid));
+	const storage = useStore((s) => s.resources)?.find((s) => s.type === "storage" && s.node === node && s.content?.includes(content));
+	const isEmpty = volumes?.length === 0 && last.length === 0;
+	const field = (
+		<Setting {...setting} rule={{}} choices={[...first, ...(volumes ?? []).map(volumeChoice), ...last]} help={help || (isEmpty ? t("noMedium") : "")} />
+	);
+	if (!uploads) return field;
 	return (
-		<Setting {...setting} rule={{}} choices={[...first, ...(volumes ?? []).map(volumeChoice)]} help={help || (volumes?.length === 0 ? t("noMedium") : "")} />
+		<div class="field">
+			{field}
+			<span class="buttons">
+				{storage && may("Datastore.AllocateTemplate") && <UploadButton to={storage} contentOf={() => content} />}
+				{children}
+			</span>
+		</div>
 	);
 }
 
-export const Medium = ({ name, node }: { name: string; node: string }) => (
-	<VolumeSetting name={`${name}.file`} label={t("iso")} node={node} content="iso" first={[{ value: "none", text: t("noDisc") }]} required />
+export const Medium = ({ name, node, uploads }: { name: string; node: string; uploads?: boolean }) => (
+	<VolumeSetting name={`${name}.file`} label={t("iso")} node={node} content="iso" first={[{ value: "none", text: t("noDisc") }]} required uploads={uploads} />
 );
 
 const Discard = (props: ControlProps) => <Switch {...props} on="on" off="ignore" />;

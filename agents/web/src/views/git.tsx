@@ -1,13 +1,17 @@
 // The git repository that the cluster follows, and where repository, files and machines differ.
 
+import { ask } from "../api";
+import type { Offers } from "../parts/actions";
 import { Failure } from "../parts/dialog";
 import { Facts } from "../parts/facts";
+import { type Editor, openForm, Part, Setting, Settings, type Typed } from "../parts/form";
 import { useLoad } from "../parts/load";
 import { Output } from "../parts/log";
-import { Section } from "../parts/register";
+import { type Row, Section } from "../parts/register";
 import { State } from "../parts/state";
 import { Complaints, type Fact, subjectOf } from "../parts/status";
 import { type Column, Table } from "../parts/table";
+import { sure } from "../parts/task";
 import { isRoot } from "../rights";
 import { go, link } from "../router";
 import { snapshot } from "../store";
@@ -34,13 +38,70 @@ const columns: Column<Entry>[] = [
 	{ head: t("reason"), cell: (e) => e.reason || e.path, room: 1 },
 ];
 
+const readSettings = () => ask<Row>("GET", "/etcpve/gitops");
+
+function RepositoryFields({ values }: Editor) {
+	const url = values.url ?? "";
+	return (
+		<>
+			<Part>
+				<Setting name="url" required long />
+				<Settings names="branch path mode local-changes" />
+			</Part>
+			{url.startsWith("https://") && (
+				<Part title="access">
+					<Settings names="username token" />
+				</Part>
+			)}
+			{/^(ssh:|[\w.-]+@)/.test(url) && (
+				<Part title="access">
+					<Setting name="known-hosts" required help={t("knownHostsHelp")} />
+				</Part>
+			)}
+		</>
+	);
+}
+
+/** A new repository begins with its plan, as its files replace those of the cluster. */
+async function editSettings() {
+	const values = await readSettings();
+	await openForm({
+		title: t("repository"),
+		method: "PUT /etcpve/gitops",
+		text: t("followHelp"),
+		body: (editor) => <RepositoryFields {...editor} />,
+		values,
+		reread: readSettings,
+		begin: values.url ? {} : { mode: "plan" },
+		verb: t(values.url ? "save" : "add"),
+	});
+}
+
+const applyPlan = (url: string) => sure({ to: url, name: t("applyPlan"), text: t("sureApplyPlan"), call: ["PUT", "/etcpve/gitops", { delete: "mode" }] });
+
+const stopFollowing = (url: string) =>
+	sure({ to: url, name: t("stopFollowing"), text: t("sureStopFollowing"), mild: true, call: ["DELETE", "/etcpve/gitops"] });
+
+function useOffers(isFollowing: boolean): Offers {
+	const settings = useLoad<Typed>(isRoot() ? "/etcpve/gitops" : "").data;
+	if (!settings) return [];
+	const url = settings.url ?? t("repository");
+	if (!settings.url && !isFollowing) return [{ name: t("followRepository"), main: true, act: editSettings }];
+	return [
+		settings.mode === "plan" && { name: t("applyPlan"), main: true, act: () => applyPlan(url) },
+		{ name: t("settings"), act: editSettings },
+		{ name: t("stopFollowing"), act: () => stopFollowing(url) },
+	];
+}
+
 export function Git() {
 	const { data, failure } = useLoad<Drift>("/etcpve/drift", {}, 10);
 	const all = (key: string) => data?.git?.filter((f) => f.key === key).map((f) => f.value) ?? [];
+	const offers = useOffers(!!data?.git);
 	const [commit, head] = ["commit", "head"].map((key) => all(key)[0]);
 	return (
 		<>
-			<Section name="repository" offers={[isRoot() && { name: t("settings"), act: () => go("file", "gitops.cfg") }]}>
+			<Section name="repository" file={isRoot() ? "gitops.cfg" : undefined} offers={offers}>
 				<Failure of={failure} />
 				{data && !data.git && (
 					<p class="nothing">

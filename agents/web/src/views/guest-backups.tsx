@@ -43,6 +43,19 @@ async function restore(node: string, b: Volume, over?: Resource) {
 	});
 }
 
+const testRestore = (node: string, volume: string) =>
+	openForm({
+		title: `${volume}: ${t("testRestore")}`,
+		method: "POST /nodes/{node}/vzdump/verify",
+		of: { node },
+		text: t("testRestoreHelp"),
+		fields: ["verify"],
+		begin: { verify: "boot" },
+		fixed: { volume },
+		brief: true,
+		verb: t("start"),
+	});
+
 /** The actions on a volume; a backup has more than others. Only a guest's own node can restore over it. */
 export function volumeOffers(node: string, v: Volume, guest?: Resource): Offers {
 	const path = "/nodes/{node}/storage/{storage}/content/{volume...}";
@@ -59,6 +72,7 @@ export function volumeOffers(node: string, v: Volume, guest?: Resource): Offers 
 		{ name: t("files"), act: () => show((close) => <BackupFiles node={node} volume={v.volid} close={close} />) },
 		{ name: t("configuration"), act: async () => showText(v.volid, await ask("GET", at`/nodes/${node}/vzdump/extractconfig`, { volume: v.volid })) },
 		verifyOffer(node, v.volid),
+		may("Sys.Modify") && { name: t("testRestore"), act: () => testRestore(node, v.volid) },
 		{
 			name: t("notesAndProtection"),
 			act: () => openForm({ title: v.volid, method: `PUT ${path}`, of, fields: ["notes", "protected"], values: v, brief: true }),

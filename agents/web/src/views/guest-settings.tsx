@@ -41,6 +41,7 @@ const usual: Record<Part, string[]> = {
 		"features",
 		"cmode",
 		"tags",
+		"use",
 	],
 };
 

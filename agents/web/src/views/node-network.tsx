@@ -10,7 +10,7 @@ import { Ticks } from "../parts/controls";
 import { Countdown } from "../parts/countdown";
 import { Diff } from "../parts/diff";
 import { isOn } from "../parts/field";
-import { type Editor, Part, Setting, Settings, type Typed } from "../parts/form";
+import { type Editor, openForm, Part, Setting, Settings, type Typed } from "../parts/form";
 import { once, useLoad } from "../parts/load";
 import { Register, type Row } from "../parts/register";
 import { Complaints } from "../parts/status";
@@ -177,6 +177,16 @@ function NetworkState({ of: n, applied }: { of: Resource; applied?: Applied }) {
 	);
 }
 
+const pinNames = (n: Resource) =>
+	openForm({
+		title: `${n.node}: ${t("pinNames")}`,
+		method: "POST /etcpve/nodes/{node}/network/pin",
+		of: n,
+		text: t("pinNamesHelp"),
+		fields: ["prefix", "interface"],
+		verb: t("pinNames"),
+	});
+
 export function NodeNetwork({ of: n }: { of: Resource }) {
 	const path = at`/nodes/${n.node}/network`;
 	const turn = useStore((s) => s.changes);
@@ -226,6 +236,7 @@ export function NodeNetwork({ of: n }: { of: Resource }) {
 				form={{ body: (editor) => <InterfaceFields node={n.node} {...editor} />, brief: true, wide: true, labels: { bridge_ports: t("ports") } }}
 				add={{ begin: { type: "bridge", autostart: "1" } }}
 				edit={{ whole: true }}
+				buttons={[may("Sys.Modify", n) && { name: t("pinNames"), act: () => pinNames(n) }]}
 			/>
 		</section>
 	);

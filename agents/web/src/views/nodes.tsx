@@ -17,8 +17,9 @@ import { type Column, Table } from "../parts/table";
 import { sure } from "../parts/task";
 import { isRoot, may } from "../rights";
 import { go } from "../router";
-import { isGuest, type Resource, snapshot, tell, useStore } from "../store";
-import { type Text, t } from "../texts";
+import { isGuest, type Resource, snapshot, subscribe, tell, useStore } from "../store";
+import { labelOf, type Text, t } from "../texts";
+import { Witness } from "./witness";
 
 const columns: Column<Resource>[] = [
 	{ head: t("name"), cell: (n) => <b>{n.node}</b>, sort: (n) => n.node },
@@ -49,17 +50,30 @@ export function NodeTable() {
 async function joinInformation() {
 	const { nodelist, preferred_node } = await ask<{ nodelist: Row[]; preferred_node: string }>("GET", "/cluster/config/join");
 	const node = nodelist.find((n) => n.name === preferred_node);
+	const copy = (key: string, value: unknown) => ({ name: `${t("copy")}: ${labelOf(key)}`, act: () => navigator.clipboard.writeText(String(value)) });
 	showPanel(
 		t("joinInformation"),
 		<>
 			<p>{t("joinAdvice")}</p>
 			<RowFacts of={{ hostname: node?.pve_addr, fingerprint: node?.pve_fp }} />
+			<div class="bar">
+				<Buttons of={[copy("hostname", node?.pve_addr), copy("fingerprint", node?.pve_fp)]} />
+			</div>
+			{nodelist.length === 1 && <p class="alert warn">{t("twoNodes")}</p>}
 		</>,
 	);
 }
 
+/** A join ends the session, and replaces all that the page knows, including the join's own task. */
+const reloadAfterLogin = () =>
+	subscribe(
+		(s) => !!s.expired,
+		() => snapshot().expired || location.reload(),
+	);
+
 export function Nodes() {
-	const clustered = useLoad<Row[]>("/cluster/status").data?.some((part) => part.type === "cluster");
+	const parts = useLoad<Row[]>("/cluster/status").data;
+	const clustered = parts?.some((part) => part.type === "cluster");
 	const alone = clustered === false && isRoot();
 	const offers = [
 		clustered && { name: t("joinInformation"), act: joinInformation },
@@ -84,6 +98,7 @@ export function Nodes() {
 					fields: ["hostname", "password", "fingerprint"],
 					verb: t("joinCluster"),
 					bad: true,
+					done: reloadAfterLogin,
 				}),
 		},
 	];
@@ -92,6 +107,7 @@ export function Nodes() {
 			<Section name="nodes" offers={offers}>
 				<NodeTable />
 			</Section>
+			{clustered && <Witness nodes={parts?.filter((part) => part.type === "node").length ?? 0} />}
 			{clustered && <Register name="members" at="/cluster/config/nodes" id="name" columns={["name", "ring0_addr", "ring1_addr", "nodeid", "quorum_votes"]} />}
 		</>
 	);

@@ -67,6 +67,17 @@ const removeFactor = ({ userid, id, description, type }: Row) =>
 		bad: true,
 	});
 
+const editFactor = (factor: Row) =>
+	openForm({
+		title: `${factor.userid}: ${t("secondFactor")}`,
+		method: "PUT /access/tfa/{userid}/{id}",
+		of: factor,
+		values: factor,
+		fields: ["description", "enable", ...(isRoot() ? [] : ["password"])],
+		labels: { password: t("oldPassword") },
+		brief: true,
+	});
+
 const unlock = (userid: string) =>
 	sure({ to: userid, name: t("unlock"), text: t("sureUnlockUser", userid), mild: true, call: ["PUT", at`/access/users/${userid}/unlock-tfa`] });
 
@@ -77,12 +88,15 @@ const Factors = ({ userid }: { userid?: string }) => (
 		at="/access/tfa"
 		id="key"
 		rows={(all: { userid: string; entries: Row[] }[]) =>
-			all.filter((u) => !userid || u.userid === userid).flatMap((u) => u.entries.map((e) => ({ ...e, userid: u.userid, key: `${u.userid} ${e.id}` })))
+			all
+				.filter((u) => !userid || u.userid === userid)
+				.flatMap((u) => u.entries.map((e) => ({ enable: 1, ...e, userid: u.userid, key: `${u.userid} ${e.id}` })))
 		}
-		columns={["userid", "type", "description", "created"]}
+		columns={["userid", "type", "description", "enable", "created"]}
 		cells={{ type: (f) => word(textOf(f.type)) }}
 		actions={(row) => [
 			{ name: t("unlock"), act: () => unlock(textOf(row.userid)) },
+			row.type !== "recovery" && { name: t("edit"), act: () => editFactor(row) },
 			{ name: t("remove"), act: () => removeFactor(row) },
 		]}
 	/>

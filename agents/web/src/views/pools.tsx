@@ -3,9 +3,11 @@
 import { textOf } from "../parts/codec";
 import { Register, type Row } from "../parts/register";
 import { sure } from "../parts/task";
+import { may } from "../rights";
 import { go } from "../router";
 import { guestName, type Resource } from "../store";
 import { t, word } from "../texts";
+import { givePool } from "./pool-grant";
 
 export const Pools = () => (
 	<Register
@@ -21,6 +23,7 @@ export const Pools = () => (
 		remove={({ poolid }) =>
 			sure({ to: textOf(poolid), name: t("remove"), text: t("sureRemovePool", textOf(poolid)), call: ["DELETE", "/pools", { poolid: textOf(poolid) }] })
 		}
+		buttons={[may("Permissions.Modify") && { name: t("givePool"), act: givePool }]}
 		actions={({ poolid }) => [{ name: t("members"), act: () => go("pool", textOf(poolid), "members") }]}
 	/>
 );

@@ -237,6 +237,17 @@ function Addresses() {
 			prepare: (values, shown) => ({ ...values, ...withZone(shown) }),
 			verb: t("add"),
 		});
+	const change = (a: Row) =>
+		openForm({
+			title: `${a.ip}: ${t("edit")}`,
+			method: `PUT ${ips}`,
+			of: { vnet: a.vnet },
+			fields: ["ip"],
+			labels: { ip: t("address") },
+			values: { ip: a.ip },
+			fixed: { zone: textOf(a.zone), mac: textOf(a.mac), vmid: textOf(a.vmid) || undefined },
+			brief: true,
+		});
 	const release = (a: Row) =>
 		sure({
 			to: textOf(a.ip),
@@ -263,7 +274,9 @@ function Addresses() {
 			}}
 			form={{ labels: { ip: t("address"), lease: t("dhcpLease") } }}
 			buttons={[may("SDN.Allocate") && { name: t("reserveAddress"), act: reserve }]}
-			actions={(a) => [may("SDN.Allocate") && !a.gateway && { name: t("release"), act: () => release(a) }]}
+			actions={(a) =>
+				may("SDN.Allocate") && !a.gateway ? [{ name: t("release"), act: () => release(a) }, !!a.mac && { name: t("edit"), act: () => change(a) }] : []
+			}
 		/>
 	);
 }

@@ -6,9 +6,10 @@ import { groupOf, usedTags } from "../parts/controls";
 import { openForm, Setting } from "../parts/form";
 import { Register, type Row, Section, Sheet } from "../parts/register";
 import { Tag } from "../parts/state";
-import { may } from "../rights";
+import { isRoot, may } from "../rights";
 import { snapshot, useStore } from "../store";
 import { t } from "../texts";
+import { Profiles } from "./profiles";
 
 /** A colour for each tag: "web:000080;db:aa0000:ffffff". */
 function ColourMap({ common, value, set }: ControlProps) {
@@ -65,6 +66,7 @@ export const Settings = () => (
 			form={{ rules: { "consent-text": { description: t("consentHelp") } } }}
 		/>
 		<TagColours />
+		{isRoot() && <Profiles />}
 		<Register
 			name="metricServers"
 			noun="metricServer"

@@ -61,7 +61,7 @@ function useSteps(node: string): Step[] {
 		{
 			name: "installMedia",
 			help: "setupImages",
-			isDone: images.some((kind) => !!kind.volumes?.length),
+			isDone: images.some((kind) => !!kind.volumes?.length) || resources.some(isGuest), // a guest from the catalogue leaves no image
 			offers: storage
 				? [
 						{ name: t("download"), act: () => download(storage) },

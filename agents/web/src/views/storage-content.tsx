@@ -1,7 +1,7 @@
 // The volumes on a storage, and the ways to get more: upload, URL, appliances, OCI images, import.
 
 import { useState } from "preact/hooks";
-import { ask, at, explain, fill } from "../api";
+import { ask, explain, fill } from "../api";
 import { bytes, moment } from "../numbers";
 import { actionColumn, Buttons, MenuButton } from "../parts/actions";
 import { Options } from "../parts/choices";
@@ -14,12 +14,13 @@ import { type Form, openForm, type Typed } from "../parts/form";
 import { once, useLoad } from "../parts/load";
 import type { Row } from "../parts/register";
 import { type Column, Table } from "../parts/table";
-import { run } from "../parts/task";
 import { upload } from "../parts/upload";
+import { UploadButton } from "../parts/upload-button";
 import type { Volume } from "../parts/volumes";
 import { may } from "../rights";
 import { type Resource, snapshot } from "../store";
 import { type Text, t, word } from "../texts";
+import { showCatalogue } from "./catalogue";
 import { datastoreOffers } from "./datastore";
 import { backupColumns, volumeOffers } from "./guest-backups";
 
@@ -52,41 +53,6 @@ export const download = (s: Resource) =>
 			return { content: contentOf(filename, s), ...values, filename };
 		},
 	});
-
-/** The templates that the node's sources offer, to search in. */
-function Appliances({ of: s, close }: { of: Resource; close: () => void }) {
-	const { data, failure } = useLoad<Typed[]>(at`/nodes/${s.node}/aplinfo`, {}, once);
-	const [words, setWords] = useState("");
-	const fetchOne = ({ template = "" }: Typed) => {
-		close();
-		return run(`${t("download")}: ${template}`, "POST", at`/nodes/${s.node}/aplinfo`, { storage: s.storage, template });
-	};
-	const columns: Column<Typed>[] = [
-		{ head: t("name"), cell: (a) => <b>{a.package ?? a.template}</b>, sort: (a) => a.template },
-		{ head: t("version"), cell: (a) => a.version, room: 1 },
-		{ head: t("description"), cell: (a) => a.headline, room: 1 },
-		actionColumn(
-			(a) => a.template ?? "",
-			(a) => [{ name: t("download"), act: () => fetchOne(a) }],
-		),
-	];
-	const fits = (a: Typed) => `${a.template} ${a.headline} ${a.section}`.toLowerCase().includes(words.toLowerCase());
-	return (
-		<Dialog title={`${s.storage}: ${t("appliances")}`} close={close} wide>
-			<div class="stack">
-				<Filter value={words} set={setWords} />
-				<Table
-					label={t("appliances")}
-					rows={data?.filter(fits)}
-					failure={failure}
-					columns={columns}
-					id={(a) => a.template ?? ""}
-					none={t(data?.length ? "noMatch" : "noAppliances")}
-				/>
-			</div>
-		</Dialog>
-	);
-}
 
 const prune = (s: Resource) =>
 	storageForm(s, "prune", `DELETE ${base}/prunebackups`, {
@@ -158,7 +124,7 @@ export function StorageContent({ of: s }: { of: Resource }) {
 				</select>
 				<Filter value={words} set={setWords} />
 				<span class="buttons">
-					{fetches("iso", "vztmpl", "import") && <Upload of={s} />}
+					{fetches("iso", "vztmpl", "import") && <UploadButton to={s} contentOf={(name) => contentOf(name, s)} />}
 					<Buttons
 						of={[
 							fetches("iso", "vztmpl", "import") && {
@@ -172,7 +138,8 @@ export function StorageContent({ of: s }: { of: Resource }) {
 						name={t("download")}
 						of={[
 							fetches("iso", "vztmpl", "import") && { name: t("fromURL"), act: () => download(s) },
-							fetches("vztmpl") && { name: t("appliances"), act: () => show((close) => <Appliances of={s} close={close} />) },
+							fetches("vztmpl") && { name: t("appliances"), act: () => showCatalogue(s, "vztmpl") },
+							fetches("import") && may("Sys.AccessNetwork") && { name: t("cloudImages"), act: () => showCatalogue(s, "import") },
 							fetches("vztmpl") && {
 								name: t("ociImage"),
 								act: () => storageForm(s, "ociImage", `POST ${base}/oci-registry-pull`, { fields: ["reference", "filename"] }),
@@ -212,18 +179,5 @@ function CheckedUpload({ of: s, close }: { of: Resource; close: () => void }) {
 				<Field name="checksum" help={algorithm?.toUpperCase() ?? t("checksumHelp")} rule={{}} value={checksum} set={(now) => setChecksum(now.trim())} />
 			</DialogForm>
 		</Dialog>
-	);
-}
-
-function Upload({ of: s }: { of: Resource }) {
-	const send = (input: HTMLInputElement) => {
-		for (const file of input.files ?? []) upload(fill(`${base}/upload`, s), file, { content: contentOf(file.name, s) });
-		input.value = "";
-	};
-	return (
-		<label class="button">
-			{t("upload")}
-			<input type="file" multiple onChange={(e) => send(e.currentTarget)} />
-		</label>
 	);
 }

@@ -1,10 +1,10 @@
 // Guests and volumes whose configuration was deleted: restored with all that belonged to them, or erased.
 
 import { at } from "../api";
-import { ago, bytes, moment } from "../numbers";
+import { ago, moment } from "../numbers";
 import { actionColumn, type Offers } from "../parts/actions";
 import { useLoad } from "../parts/load";
-import { Section } from "../parts/register";
+import { Section, Sheet } from "../parts/register";
 import { type Column, Table } from "../parts/table";
 import { sure } from "../parts/task";
 import { may } from "../rights";
@@ -19,15 +19,15 @@ type Entry = {
 	user?: string;
 	time: number;
 	expires?: number;
-	bytes: number;
 	volumes?: string;
 };
 
 const nameOf = (e: Entry) => `${e.vmid} ${e.name ?? ""}`.trim();
+const volumesOf = (e: Entry) => e.volumes?.replaceAll(",", ", ") || "–";
 
 function offers(e: Entry): Offers {
 	const path = at`/etcpve/trash/${e.vmid}`;
-	const volumes = e.volumes?.replaceAll(",", ", ") || "–";
+	const volumes = volumesOf(e);
 	return [
 		{
 			name: t("restore"),
@@ -51,7 +51,7 @@ const columns: Column<Entry>[] = [
 	{ head: t("deleted"), cell: (e) => moment(e.time), sort: (e) => e.time, falling: true, room: 1 },
 	{ head: t("guest"), cell: (e) => <b>{nameOf(e)}</b>, sort: (e) => e.vmid },
 	{ head: t("reason"), cell: (e) => valueName("trash", e.reason), room: 1 },
-	{ head: t("size"), cell: (e) => bytes(e.bytes), sort: (e) => e.bytes, number: true },
+	{ head: t("disks"), cell: volumesOf, room: 1 },
 	{ head: t("user"), cell: (e) => e.user, room: 2 },
 	{ head: t("erasedAt"), cell: (e) => (e.expires ? ago(e.expires) : t("never")), sort: (e) => e.expires, room: 2 },
 ];
@@ -59,16 +59,19 @@ const columns: Column<Entry>[] = [
 export function Trash() {
 	const { data, failure } = useLoad<Entry[]>("/etcpve/trash", {}, 30);
 	return (
-		<Section name="trash">
-			<p class="quiet">{t("trashHelp")}</p>
-			<Table
-				label={t("trash")}
-				rows={data}
-				failure={failure}
-				columns={may("Sys.Modify") ? [...columns, actionColumn(nameOf, offers)] : columns}
-				id={(e) => `${e.vmid} ${e.entry}`}
-				none={t("trashEmpty")}
-			/>
-		</Section>
+		<>
+			<Section name="trash">
+				<p class="quiet">{t("trashHelp")}</p>
+				<Table
+					label={t("trash")}
+					rows={data}
+					failure={failure}
+					columns={may("Sys.Modify") ? [...columns, actionColumn(nameOf, offers)] : columns}
+					id={(e) => `${e.vmid} ${e.entry}`}
+					none={t("trashEmpty")}
+				/>
+			</Section>
+			<Sheet name="settings" at="/cluster/options" file="datacenter.cfg" needs="Sys.Modify" fields={["trash-days"]} form={{ brief: true }} />
+		</>
 	);
 }

@@ -1,0 +1,96 @@
+// The catalogue of published container templates and cloud images: in a storage's view, and in the forms that create guests.
+
+import { useState } from "preact/hooks";
+import { at } from "../api";
+import { actionColumn, Buttons, type Offers } from "../parts/actions";
+import { choice } from "../parts/choices";
+import { Filter } from "../parts/controls";
+import { Dialog, show } from "../parts/dialog";
+import { openForm, type Typed } from "../parts/form";
+import { once, useLoad } from "../parts/load";
+import { type Column, Table } from "../parts/table";
+import { run } from "../parts/task";
+import { isRoot, may } from "../rights";
+import type { Resource } from "../store";
+import { t } from "../texts";
+import { type VolumeProps, VolumeSetting } from "./device-fields";
+
+/** The form for a source begins with these. Neither server is contacted before the form is sent. */
+const proxmox = { location: "http://download.proxmox.com/images", signers: "https://enterprise.proxmox.com/debian/proxmox-archive-keyring-trixie.gpg" };
+
+const updateIndex = (node: string) => run(t("updateTemplates"), "POST", at`/etcpve/nodes/${node}/aplinfo-update`);
+
+const addSource = (node: string) =>
+	openForm({
+		title: t("addTemplateSource"),
+		method: "POST /etcpve/template-sources",
+		manual: "pveam.1",
+		text: t("templateSourceHelp"),
+		fields: ["location", "signers"],
+		begin: proxmox,
+		brief: true,
+		verb: t("add"),
+		done: () => updateIndex(node),
+	});
+
+const sourceOffers = (node: string): Offers => [
+	isRoot() && { name: t("addTemplateSource"), act: () => addSource(node) },
+	may("Sys.Modify") && { name: t("updateTemplates"), act: () => updateIndex(node) },
+];
+
+const listPath = (node: string, content: string) => (content === "vztmpl" ? at`/nodes/${node}/aplinfo` : "/etcpve/cloud-images");
+
+/** One of the templates or disk images on a node, or a name from the catalogue, which the node downloads when it creates the guest. */
+export function SystemSetting(props: VolumeProps) {
+	const { node, content } = props;
+	const mayDownload = may("Sys.AccessNetwork") && (content === "vztmpl" || may("Datastore.AllocateTemplate"));
+	const { data } = useLoad<Typed[]>(mayDownload ? listPath(node, content) : "", {}, once);
+	const published = data?.flatMap(({ name, headline, comment }) => (name ? choice(name, t("isDownloaded", headline ?? comment ?? name)) : []));
+	return (
+		<VolumeSetting {...props} last={published} uploads>
+			{content === "vztmpl" && published?.length === 0 && <Buttons of={sourceOffers(node)} />}
+		</VolumeSetting>
+	);
+}
+
+function Catalogue({ of: s, content, close }: { of: Resource; content: string; close: () => void }) {
+	const isTemplates = content === "vztmpl";
+	const title = t(isTemplates ? "appliances" : "cloudImages");
+	const { data, failure } = useLoad<Typed[]>(listPath(s.node, content), {}, once);
+	const [words, setWords] = useState("");
+	const idOf = (entry: Typed) => entry.template ?? entry.name ?? "";
+	const fetchOne = (id: string) => {
+		close();
+		const text = `${t("download")}: ${id}`;
+		if (isTemplates) return run(text, "POST", at`/nodes/${s.node}/aplinfo`, { storage: s.storage, template: id });
+		return run(text, "POST", at`/etcpve/nodes/${s.node}/storage/${s.storage ?? ""}/cloud-image`, { name: id });
+	};
+	const columns: Column<Typed>[] = [
+		{ head: t("name"), cell: (entry) => <b>{entry.package ?? idOf(entry)}</b>, sort: idOf },
+		isTemplates ? { head: t("version"), cell: (entry) => entry.version, room: 1 } : { head: t("server"), cell: (entry) => entry.url?.split("/")[2], room: 1 },
+		{ head: t("description"), cell: (entry) => entry.headline ?? entry.comment, room: 1 },
+		actionColumn(idOf, (entry) => [{ name: t("download"), act: () => fetchOne(idOf(entry)) }]),
+	];
+	const fits = (entry: Typed) => [idOf(entry), entry.headline, entry.comment, entry.section].join(" ").toLowerCase().includes(words.toLowerCase());
+	return (
+		<Dialog title={`${s.storage}: ${title}`} close={close} wide>
+			<div class="stack">
+				<div class="bar">
+					<Filter value={words} set={setWords} />
+					<span class="buttons">{isTemplates && <Buttons of={sourceOffers(s.node)} />}</span>
+				</div>
+				<Table
+					label={title}
+					rows={data?.filter(fits)}
+					failure={failure}
+					columns={columns}
+					id={idOf}
+					none={t(isTemplates && !data?.length ? "noAppliances" : "noMatch")}
+				/>
+			</div>
+		</Dialog>
+	);
+}
+
+/** Lists what can be downloaded to a storage, of the content type vztmpl or import. */
+export const showCatalogue = (s: Resource, content: string) => show((close) => <Catalogue of={s} content={content} close={close} />);
