@@ -16,7 +16,7 @@ FUZZTIME ?= 10m
 
 TOOLS   := etcpve qm qmrestore pct vzdump pvesh pvenode pveversion pvereport pvesm pvesr pveceph pveam pveum ha-manager pve-ha-simulator pve-firewall pve-network-interface-pinning
 
-.PHONY: help run go build verdict test quick long parts check golden emulated bench lab man stage writable install uninstall deb repo fuzz clean
+.PHONY: help run go build verdict test quick long parts check golden emulated bench lab man stage writable install uninstall deb repo iso fuzz clean
 
 ## help: this list
 help:
@@ -92,7 +92,7 @@ parts: verdict
 
 ## check: format, vet, staticcheck, dead code, house rules
 check:
-	@unformatted=$$(gofmt -l cfs agents plugins fixtures 2>/dev/null); test -z "$$unformatted" || { echo "not gofmt-clean: $$unformatted"; exit 1; }
+	@unformatted=$$(gofmt -l cfs agents plugins fixtures contrib 2>/dev/null); test -z "$$unformatted" || { echo "not gofmt-clean: $$unformatted"; exit 1; }
 	$(GO) vet ./...
 	$(GO) tool staticcheck ./...
 	@GO="$(GO)" contrib/deadcode
@@ -179,6 +179,14 @@ deb: build
 REPO ?= bin/repo
 repo: build
 	@deb=$$(MAKE="$(MAKE)" contrib/deb/build) && contrib/deb/repository "$(REPO)" "$(URL)" "$(KEY)" "$$deb"
+
+## iso: an installer in bin/etcpve.iso; ANSWER=ANSWER.toml SOURCES=FILE.sources KERNEL_OPTIONS=TEXT
+ISO ?= bin/etcpve.iso
+iso: build
+	$(SUDO) contrib/setup iso
+	$(GO) build -o bin/ ./contrib/iso/etcpve-install
+	@deb=$$(MAKE="$(MAKE)" COMPRESS=none contrib/deb/build bin/iso.deb) && \
+		$(SUDO) env $(foreach v,ANSWER SOURCES KERNEL_OPTIONS QUICK,$(v)="$($(v))") contrib/iso/build $(ISO) $$deb bin/etcpve-install
 
 ## fuzz: every fuzz function for FUZZTIME
 fuzz:

@@ -1,0 +1,64 @@
+package main
+
+import (
+	"bufio"
+	"strings"
+	"testing"
+
+	"etcpve/contrib/iso/plan"
+)
+
+func typing(screen *strings.Builder, lines ...string) *console {
+	return &console{
+		in: bufio.NewScanner(strings.NewReader(strings.Join(lines, "\n"))), out: screen,
+		setEcho: func(bool) error { return nil },
+		setKeyboard: func(layout string) error {
+			_, err := plan.KeyboardFile(layout)
+			return err
+		},
+	}
+}
+
+func twoOfEach() plan.Machine {
+	m := plan.Machine{Timezones: []string{"UTC"}, Lease: &plan.Lease{Card: "eno2", CIDR: "192.0.2.11/24", Gateway: "192.0.2.1"}}
+	for _, name := range []string{"sda", "sdb"} {
+		m.Disks = append(m.Disks, plan.Device{Name: name, Type: "disk", Size: 64 << 30, SectorSize: 512})
+	}
+	for _, name := range []string{"eno1", "eno2"} {
+		m.Cards = append(m.Cards, plan.Card{Name: name, Properties: map[string]string{"INTERFACE": name}})
+	}
+	return m
+}
+
+func TestAWrongAnswerIsAskedAgain(t *testing.T) {
+	var screen strings.Builder
+	answer, err := typing(&screen, "xx", "", "", "sdc", "sda, sdb", "eno3", "", "192.0.2.11", "", "", "none", "", "n1", "Mars", "",
+		"short", "a long secret", "a wrong secret", "a long secret", "a long secret", "n1", "none").interview(twoOfEach())
+	if err != nil {
+		t.Fatalf("%v\n%s", err, &screen)
+	}
+	p, err := plan.New(answer, twoOfEach())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"n1, time zone UTC", "vmbr0 on eno2, 192.0.2.11/24, gateway 192.0.2.1, DNS none", "btrfs mirror"} {
+		if !strings.Contains(p.Summary(), want) {
+			t.Errorf("want %q in\n%s", want, p.Summary())
+		}
+	}
+	if answer.Global.Password != "a long secret" {
+		t.Errorf("the password is %q, want the one that was typed twice", answer.Global.Password)
+	}
+}
+
+func TestOnlyTheWordEraseConfirms(t *testing.T) {
+	var screen strings.Builder
+	for line, want := range map[string]bool{"erase": true, "yes": false, "\n": false, "": false} {
+		if err := typing(&screen, line).confirm(); (err == nil) != want {
+			t.Errorf("%q: got %v, want confirmed: %v", line, err, want)
+		}
+	}
+	if _, err := typing(&screen, "de").interview(twoOfEach()); err == nil {
+		t.Error("the input ended early, want an error")
+	}
+}
