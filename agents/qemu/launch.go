@@ -90,6 +90,9 @@ func (a *Agent) build(ctx context.Context, vmid uint32, d Desired, from state.Re
 	if err == nil && !from.Arrives { // a VM that migrates here is emulated already
 		err = a.checkFallback(accel)
 	}
+	if reason, isFallback := record.FallbackReason(accel); err == nil && isFallback && from.Waits() && strings.HasPrefix(from.CPU, "host") {
+		err = fmt.Errorf("the VM's state has the CPU model 'host', which needs KVM, but %s", reason)
+	}
 	if err != nil {
 		return command, "", err
 	}

@@ -44,17 +44,18 @@ func (a *Agent) raise(ctx context.Context, vmid uint32, action Action, d Desired
 	if err := a.records().Save(vmid, rec); err != nil {
 		return command, err
 	}
-	if len(command.PCI) > 0 {
-		devices, warnings, err := a.hostDevices().Acquire(ctx, vmid, command.PCI)
-		if err == nil {
-			command, _, err = a.build(ctx, vmid, d, from, devices)
-		}
-		if err != nil {
-			return command, a.failStart(ctx, vmid, action, err)
-		}
-		command.Warnings = append(command.Warnings, warnings...)
-	}
+	// The pages come first, because the node does not get a PCI device back after a failed start.
 	err = a.hugePages().Provide(ctx, vmid, command.Pages, func() (err error) {
+		if len(command.PCI) > 0 {
+			devices, warnings, err := a.hostDevices().Acquire(ctx, vmid, command.PCI)
+			if err == nil {
+				command, _, err = a.build(ctx, vmid, d, from, devices)
+			}
+			if err != nil {
+				return err
+			}
+			command.Warnings = append(command.Warnings, warnings...)
+		}
 		rec.Process, err = a.launch(ctx, vmid, &command, d)
 		return err
 	})

@@ -37,22 +37,15 @@ func (p Node) Become(ctx context.Context, vmid uint32, s power.State, limit time
 	if err != nil {
 		return err
 	}
-	err = p.Await(ctx, vmid, since, limit, func(status string) bool {
-		return status == wanted || wanted == "running" && p.IsStarted(vmid, status)
-	})
+	if wanted == "running" {
+		err = p.AwaitStart(ctx, vmid, since, limit)
+	} else {
+		err = p.Await(ctx, vmid, since, limit, func(status string) bool { return status == wanted })
+	}
 	if after, _, _ := p.Record(vmid); err == nil && s == power.Running && after.Process != before.Process {
 		p.LogWarnings(vmid)
 	}
 	return err
-}
-
-// IsStarted reports whether a start has ended when a VM has this status. With "freeze: 1" its CPUs stay halted.
-func (p Node) IsStarted(vmid uint32, status string) bool {
-	if status != "prelaunch" {
-		return status == "running"
-	}
-	r, _, err := p.Record(vmid)
-	return err == nil && r.Config.Bool("freeze", false)
 }
 
 // LogWarnings tells the task about the warnings of a VM that it has started.

@@ -255,11 +255,17 @@ func TestAFrozenVMStartsAndWaitsForResume(t *testing.T) {
 
 func TestAFailedStartWithADeviceIsNotRepeated(t *testing.T) {
 	n := newNode(t)
-	n.do(Create, 100, blank("hostpci0", "fffe:ff:1f.7")...)
-	n.refuse("start failed: nodes/n1/qemu-server/100.conf:3: hostpci0: this node has no PCI device fffe:ff:1f.7", Start, 100)
-	if text, err := os.ReadFile(filepath.Join(n.Tree, "power/100")); string(text) != "stopped\n" {
-		t.Errorf("the power file has %q (%v), want stopped", text, err)
+	refused := func(verb string, params ...string) {
+		t.Helper()
+		if _, err := n.task(verb, 100, params...); err == nil || !strings.Contains(err.Error(), "this node has no PCI device fffe:ff:1f.7") {
+			t.Errorf("%s: got %v, want the missing device", verb, err)
+		}
+		if text, err := os.ReadFile(filepath.Join(n.Tree, "power/100")); string(text) != "stopped\n" {
+			t.Errorf("%s: the power file has %q (%v), want stopped", verb, text, err)
+		}
 	}
+	refused(Create, blank("hostpci0", "fffe:ff:1f.7", "start", "1")...)
+	refused(Start)
 }
 
 func TestARollbackOfAFrozenVMEnds(t *testing.T) {

@@ -173,7 +173,7 @@ func (d memory) Resume(ctx context.Context, vmid uint32, volume string, on guest
 	if err != nil {
 		return err
 	}
-	if err := d.Await(ctx, vmid, since, resumeWait, func(status string) bool { return d.IsStarted(vmid, status) }); err != nil {
+	if err := d.AwaitStart(ctx, vmid, since, resumeWait); err != nil {
 		return err
 	}
 	d.LogWarnings(vmid)

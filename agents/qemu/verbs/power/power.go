@@ -13,7 +13,6 @@ import (
 
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/power"
-	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/qemu/live/state"
 	"etcpve/agents/qemu/node"
 	"etcpve/cfs/layout"
@@ -73,24 +72,10 @@ func (j Work) Start(ctx context.Context) (failure error) {
 		// A start that failed is no rule for the next one.
 		defer func() { failure = errors.Join(failure, j.VM.ForgetResume(j.VMID)) }()
 	}
-	wasWanted := power.IsOn(j.Tree, j.VMID)
-	err = j.Become(ctx, power.Running, j.Seconds("timeout", j.VM.StartTimeout(j.VMID)), "running")
-	if err == nil {
-		return nil
+	if err := j.Become(ctx, power.Running, j.Seconds("timeout", j.VM.StartTimeout(j.VMID)), "running"); err != nil {
+		return fmt.Errorf("start failed: %w", err)
 	}
-	if !wasWanted && len(c.Main.Series("hostpci"))+len(c.Main.Series("usb")) > 0 {
-		err = errors.Join(err, j.withdrawStart(ctx))
-	}
-	return fmt.Errorf("start failed: %w", err)
-}
-
-// withdrawStart keeps the agent from repeating a start that it has failed. A later attempt would
-// take a device of the node as soon as it is unused for a moment.
-func (j Work) withdrawStart(ctx context.Context) error {
-	if running, err := j.Running(ctx, j.VMID); err != nil || running || j.VM.Said(j.VMID).State != reconcile.Failed {
-		return err
-	}
-	return j.VM.Power(ctx, j.VMID, power.Stopped)
+	return nil
 }
 
 // arriving are the options of a start that a migration of Proxmox VE's makes.
