@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -240,9 +241,12 @@ func TestReservedPCIDevicesReplaceTheFirstChoice(t *testing.T) {
 			t.Errorf("got %s, %v; want %s in it", args, err, want)
 		}
 	}
-	want := "[{hostpci0 [[0000:01:00.4] [0000:01:00.5]] true  } {hostpci1 [[0000:02:00.4]] false nvidia-7 00000001-0000-0000-0000-000000000100}]"
-	if got := fmt.Sprint(command.PCI); got != want {
-		t.Errorf("got the requests %s, want %s", got, want)
+	want := []cmdline.PCIRequest{
+		{Key: "hostpci0", Choices: [][]string{{"0000:01:00.4"}, {"0000:01:00.5"}}, KeepDriver: true},
+		{Key: "hostpci1", Choices: [][]string{{"0000:02:00.4"}}, Mdev: "nvidia-7", UUID: "00000001-0000-0000-0000-000000000100"},
+	}
+	if !reflect.DeepEqual(command.PCI, want) {
+		t.Errorf("got the requests %+v, want %+v", command.PCI, want)
 	}
 }
 
