@@ -90,12 +90,18 @@ func (b *builder) pciRequest(key string, o Options) (r PCIRequest, err error) {
 	return r, nil
 }
 
+// FullPCIAddress returns a PCI address as sysfs spells it: in lower case, and with its domain.
+func FullPCIAddress(address string) string {
+	if strings.Count(address, ":") == 1 {
+		address = "0000:" + address
+	}
+	return strings.ToLower(address)
+}
+
 // functions expands a list of addresses, which may lack their domain and their function.
 func (b *builder) functions(list string) (functions []string) {
-	for address := range strings.SplitSeq(strings.ToLower(list), ";") {
-		if strings.Count(address, ":") == 1 {
-			address = "0000:" + address
-		}
+	for address := range strings.SplitSeq(list, ";") {
+		address = FullPCIAddress(address)
 		if strings.Contains(address, ".") {
 			functions = append(functions, address)
 		} else {

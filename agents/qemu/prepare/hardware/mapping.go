@@ -90,14 +90,6 @@ func (m Mappings) PCI(id string) (devices []cmdline.PCIDevice, err error) {
 	return devices, err
 }
 
-// withDomain returns a PCI address as sysfs spells it.
-func withDomain(address string) string {
-	if strings.Count(address, ":") == 1 {
-		address = "0000:" + address
-	}
-	return strings.ToLower(address)
-}
-
 func (m Mappings) pciDir(address string) string {
 	return filepath.Join(cmp.Or(m.Sys, "/sys"), "bus/pci/devices", address)
 }
@@ -106,7 +98,7 @@ func (m Mappings) pciDir(address string) string {
 // are added, and a guest must not be handed the node's disk controller instead of its GPU.
 func (m Mappings) checkPCI(e entry) error {
 	address, _, _ := strings.Cut(e["path"], ";")
-	if address = withDomain(address); !strings.Contains(address, ".") { // all functions of the device
+	if address = cmdline.FullPCIAddress(address); !strings.Contains(address, ".") { // all functions of the device
 		address += ".0"
 	}
 	dir := m.pciDir(address)

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
@@ -24,7 +25,7 @@ func (m Mappings) Missing(s *guest.Section) map[string]error {
 	check("hostpci", "mapping", func(id string) error { _, err := m.PCI(id); return err })
 	check("hostpci", "host", func(list string) error {
 		for address := range strings.SplitSeq(list, ";") {
-			address = withDomain(address)
+			address = cmdline.FullPCIAddress(address)
 			if found, _ := filepath.Glob(m.pciDir(address) + "*"); len(found) == 0 { // an address may lack its function
 				return fmt.Errorf("this node has no PCI device %s", address)
 			}

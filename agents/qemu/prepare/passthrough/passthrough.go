@@ -166,10 +166,7 @@ func fromArguments(vms map[uint32]VM) (found []reservation) {
 	for vmid, vm := range vms {
 		for _, arg := range vm.Args {
 			if m := hostArgument.FindStringSubmatch(arg); m != nil {
-				address := strings.ToLower(m[1])
-				if strings.Count(address, ":") == 1 {
-					address = "0000:" + address
-				}
+				address := cmdline.FullPCIAddress(m[1])
 				found = append(found, reservation{VMID: vmid, PCIAssignment: cmdline.PCIAssignment{Functions: []string{address}}})
 			}
 		}
