@@ -14,7 +14,7 @@ const (
 	minPool = 1 * gib
 )
 
-// A layout has the sizes of the partitions and logical volumes, in MiB. What has size 0 is left out.
+// A layout has the sizes of the partitions and logical volumes, in MiB. A volume of size 0 is not created.
 type layout struct {
 	esp, system                    int64
 	swap, root, pool, poolMetadata int64
