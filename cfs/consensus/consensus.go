@@ -117,7 +117,8 @@ type Options struct {
 	// Others says that the cluster has other members, even if the log knows of none.
 	Others bool
 	// ForceSingleNode makes the group one of this node only, whatever was stored: the way
-	// out when a majority is gone for good.
+	// out when a majority is gone for good. Changes of the members that are in the log but
+	// not yet applied belong to the old group, and are ignored.
 	ForceSingleNode bool
 	// Ticks replaces the clock: one value every TickEvery.
 	Ticks <-chan time.Time
@@ -142,6 +143,8 @@ type Node struct {
 	saved     uint64 // last index on disk
 	savedTerm uint64 // its term
 	members   *raftpb.ConfState
+	// lastOfOldGroup is the last index of the log when ForceSingleNode replaced the members, or 0.
+	lastOfOldGroup uint64
 
 	convoy    convoy
 	proposals chan []*proposal
@@ -245,7 +248,7 @@ func New(opt Options) (*Node, error) {
 		return nil, fmt.Errorf("cannot read the list of cluster members from this node's database: %w", err)
 	}
 	if opt.ForceSingleNode {
-		n.members = &raftpb.ConfState{Voters: []uint64{opt.ID}}
+		n.members, n.lastOfOldGroup = &raftpb.ConfState{Voters: []uint64{opt.ID}}, r.Last
 	}
 	if err := n.recollect(r); err != nil {
 		return nil, err

@@ -123,6 +123,9 @@ func (n *Node) applyMembers(e *raftpb.Entry) (id uint64, members []byte, err err
 	if e.GetType() == raftpb.EntryNormal {
 		return 0, nil, nil
 	}
+	if e.GetIndex() <= n.lastOfOldGroup {
+		return 0, encodeMembers(n.members), nil
+	}
 	cc := &raftpb.ConfChangeV2{}
 	if err := proto.Unmarshal(e.GetData(), cc); err != nil {
 		return 0, nil, fmt.Errorf("log index %d: members: %w", e.GetIndex(), err)

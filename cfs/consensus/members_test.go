@@ -114,10 +114,34 @@ func TestALoneVoterKeepsItsVote(t *testing.T) {
 // TestTheLastNodeGoesOnAlone: what is left of a group becomes one of its own, and
 // every later run finds it so.
 func TestTheLastNodeGoesOnAlone(t *testing.T) {
-	inGroup(t, 3, func(g *group) {
+	goesOnAlone(t, func(g *group) *machine {
 		last := g.others(g.leader())[0]
-		id, d := last.opt.ID, last.disk
 		g.mustSave(last, "kept")
+		return last
+	})
+}
+
+// TestTheLastNodeIgnoresAnUnfinishedChangeOfTheMembers: the majority is lost while a node is
+// promoted. The survivor must not give that node a vote when it commits the rest of its log.
+func TestTheLastNodeIgnoresAnUnfinishedChangeOfTheMembers(t *testing.T) {
+	goesOnAlone(t, func(g *group) *machine {
+		last := g.leader()
+		promoted := g.others(last)[0].opt.ID
+		g.set(promoted, Learner)
+		g.isolate(last.opt.ID, true)
+		if err := last.SetMember(g.within(10*time.Second), last.Status(), promoted, Voter); !errors.Is(err, ErrUncertain) {
+			g.t.Fatalf("a promotion without a majority: %v, want %v", err, ErrUncertain)
+		}
+		return last
+	})
+}
+
+// goesOnAlone kills a group of three, and restarts the node that prepare returns as a group of one.
+func goesOnAlone(t *testing.T, prepare func(g *group) *machine) {
+	t.Helper()
+	inGroup(t, 3, func(g *group) {
+		t, last := g.t, prepare(g)
+		id, d := last.opt.ID, last.disk
 		for _, m := range g.others(nil) {
 			g.kill(m.opt.ID)
 		}
@@ -127,6 +151,7 @@ func TestTheLastNodeGoesOnAlone(t *testing.T) {
 				t.Fatal(err)
 			}
 			ctx, stop := context.WithCancel(context.Background())
+			defer stop()
 			m := &machine{Node: node, disk: d, stop: stop, ended: make(chan error, 1)}
 			g.running.Go(func() { m.ended <- node.Run(ctx) })
 			synctest.Wait()
