@@ -77,6 +77,7 @@ func TestAMembersDatabaseOnANewMachineGoesOnAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	<-restarted
+	c.cluster.adopt() // until the restart, the tree has the old cluster's definition
 	c.restartAlone()
 	c.save("restored", "x")
 	if !c.has("before", "the cluster")() || len(c.cluster.Report().Nodes) != 1 {

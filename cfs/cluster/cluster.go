@@ -335,8 +335,10 @@ func (c *Cluster) adopt() {
 		return
 	}
 	known := c.Definition()
-	_, text, err := c.config.Home.Definition()
-	if d.Version < known.Version || d.Version == known.Version && reflect.DeepEqual(d, known) {
+	// A node that is about to restart on its own has stored a newer definition than it runs with.
+	stored, text, err := c.config.Home.Definition()
+	isOutdated := d.Version < max(known.Version, stored.Version)
+	if isOutdated || reflect.DeepEqual(d, known) {
 		return
 	}
 	if d.Version == known.Version {
