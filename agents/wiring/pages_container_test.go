@@ -7,7 +7,7 @@ import (
 
 	browser "github.com/chromedp/chromedp"
 
-	"etcpve/agents/storage/datastore/datastoretest"
+	"etcpve/fixtures/memory"
 	"etcpve/fixtures/programs"
 	"etcpve/fixtures/vmids"
 )
@@ -22,7 +22,7 @@ func TestLifeOfAContainerInTheBrowser(t *testing.T) {
 	v.run("sh", "-ec", `cd "$0"; truncate -s 1G disk; mkfs.btrfs disk; mkdir shared; mount -o loop disk shared`, v.dir)
 	t.Cleanup(func() { v.run("umount", "--lazy", v.dir+"/shared") })
 	v.run("../../contrib/guest/make-template", v.dir+"/busybox-1_amd64.tar.gz")
-	depot := datastoretest.MemoryDir(t)
+	depot := memory.Dir(t)
 	v.visitLab(2)
 	v.write("storage.cfg", v.read("storage.cfg")+"\ndatastore: depot\n\tpath "+depot+"\n\tcontent backup\n")
 	v.do(browser.EmulateViewport(360, 740))

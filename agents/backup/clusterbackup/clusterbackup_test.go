@@ -19,8 +19,8 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/datastore/blob"
-	"etcpve/agents/storage/datastore/datastoretest"
 	"etcpve/agents/storage/prune"
+	"etcpve/fixtures/memory"
 	plugin "etcpve/plugins/storage/datastore"
 )
 
@@ -54,7 +54,7 @@ func newNode(t *testing.T) (Node, target) {
 	check(t, err)
 	root := t.TempDir()
 	put(t, root, map[string]string{
-		"etc/pve/storage.cfg":            "datastore: vault\n\tpath " + datastoretest.MemoryDir(t) + "\n",
+		"etc/pve/storage.cfg":            "datastore: vault\n\tpath " + memory.Dir(t) + "\n",
 		"etc/pve/priv/storage/vault.enc": string(key),
 		"etc/ssh/ssh_host_ed25519_key":   "old key", "etc/fstab": "old disks", "var/lib/pve-cluster/config.db": "",
 	})

@@ -17,7 +17,7 @@ import (
 	"etcpve/agents/rest/resttest"
 	"etcpve/agents/storage"
 	deposit "etcpve/agents/storage/datastore"
-	"etcpve/agents/storage/datastore/datastoretest"
+	"etcpve/fixtures/memory"
 	"etcpve/plugins/storage/datastore"
 	"etcpve/plugins/storage/dir"
 )
@@ -192,7 +192,7 @@ func TestBackupsArePruned(t *testing.T) {
 
 func TestPruningAStorageIncludesTheBackupsOfTheCluster(t *testing.T) {
 	tree, s := serve(t)
-	tree.Put("storage.cfg", "datastore: two\n\tpath "+datastoretest.MemoryDir(t)+"\n")
+	tree.Put("storage.cfg", "datastore: two\n\tpath "+memory.Dir(t)+"\n")
 	c := storage.Catalog{Tree: tree.Dir, Node: "n1", Plugins: map[string]storage.Plugin{"datastore": datastore.New(tree.Dir)}}
 	store, _, err := c.Depot(t.Context(), "two", "root@pam")
 	tree.Must(err)

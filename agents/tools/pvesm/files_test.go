@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"etcpve/agents/storage/datastore"
-	"etcpve/agents/storage/datastore/datastoretest"
 	"etcpve/agents/storage/datastore/pxar"
+	"etcpve/fixtures/memory"
 	plugin "etcpve/plugins/storage/datastore"
 )
 
@@ -41,7 +41,7 @@ func backedUp(t *testing.T) Node {
 	shell(t, `mkdir -p root/etc mnt; echo web >root/etc/hostname; ln root/etc/hostname root/hard; ln -s etc/hostname root/soft; seq 100000 >root/large
 openssl genrsa -out master 2048; openssl pkey -in master -pubout -out public; tar -C root -czf `+tarball+` .`)
 	p.Plugins["datastore"] = plugin.New(p.Tree)
-	shell(t, "ln -s "+datastoretest.MemoryDir(t)+" vault")
+	shell(t, "ln -s "+memory.Dir(t)+" vault")
 	p.play(t, [][2]string{{"add datastore vault --namespace site/a --encryption-key autogen --master-pubkey public --path " + dir + "/vault", "0"}})
 	store, key, err := p.Depot(ctx, "vault", "root@pam")
 	must(t, err)

@@ -21,6 +21,7 @@ import (
 	"etcpve/agents/storage/datastore/pull"
 	"etcpve/agents/storage/datastore/remote"
 	"etcpve/agents/storage/datastore/serve/servetest"
+	"etcpve/fixtures/memory"
 )
 
 // newStore makes one in a directory that is not on a disk, which would be synced.
@@ -205,7 +206,7 @@ func TestAPlainBackupIsRefusedAndHoldsUpNoLaterOne(t *testing.T) {
 }
 
 func TestDamagedCopiesAreRepaired(t *testing.T) {
-	dir, from := datastoretest.MemoryDir(t), newStore(t)
+	dir, from := memory.Dir(t), newStore(t)
 	if err := local.Create(dir); err != nil {
 		t.Fatal(err)
 	}
