@@ -19,13 +19,23 @@ import (
 // maxKnown bounds the memory for the results of chunks.
 const maxKnown = 1 << 20
 
+// Amend sets a value in the unprotected part of a snapshot's manifest.
+type Amend func(ctx context.Context, n datastore.Snapshot, key string, value any) error
+
+// MarkDamaged records a failed verification in a snapshot, so that no backup takes it as its base.
+func MarkDamaged(ctx context.Context, amend Amend, n datastore.Snapshot) error {
+	return recordResult(ctx, amend, n, "", datastore.Failed)
+}
+
+func recordResult(ctx context.Context, amend Amend, n datastore.Snapshot, upid, state string) error {
+	return amend(ctx, n, "verify_state", manifest.Result{UPID: manifest.ServerUPID(upid), State: state})
+}
+
 // A Verifier is a datastore.Proof. It reads a chunk once, however many backups have it.
 type Verifier struct {
 	Store datastore.Store
 	Say   func(format string, args ...any) // logs all damage
-
-	// Amend sets a value in the unprotected part of a snapshot's manifest.
-	Amend func(ctx context.Context, n datastore.Snapshot, key string, value any) error
+	Amend Amend
 
 	// SetAside moves a damaged chunk away, so that the next backup that has it writes it again.
 	SetAside func(ctx context.Context, digest datastore.Digest, damaged []byte) error
@@ -65,7 +75,7 @@ func (v *Verifier) Snapshot(ctx context.Context, n datastore.Snapshot, upid stri
 			state = datastore.Failed
 		}
 	}
-	return state == datastore.Sound, v.Amend(ctx, n, "verify_state", manifest.Result{UPID: manifest.ServerUPID(upid), State: state})
+	return state == datastore.Sound, recordResult(ctx, v.Amend, n, upid, state)
 }
 
 // interruption returns the reason why the result of a read says nothing about the data, or nil.

@@ -161,7 +161,7 @@ func (w *session) PreviousIndex(ctx context.Context, name string) (*index.Index,
 		return i, err
 	}
 	if err = w.store.confirmChunks(ctx, i); datastore.Lost(err) {
-		err = errors.Join(err, w.store.amend(ctx, w.baseName, "verify_state", manifest.Result{UPID: manifest.ServerUPID(""), State: datastore.Failed}))
+		err = errors.Join(err, backend.MarkDamaged(ctx, w.store.amend, w.baseName))
 	}
 	if err != nil {
 		return nil, err

@@ -86,7 +86,7 @@ func (w *session) begin(ctx context.Context, n datastore.Snapshot) error {
 	}
 	err = w.adoptBase(ctx, base)
 	if datastore.Lost(err) || errors.Is(err, index.ErrDamaged) { // without a base, what is missing is uploaded again
-		err = w.markBaseDamaged(ctx)
+		err = backend.MarkDamaged(ctx, w.store.amend, w.baseName)
 	}
 	if w.base == nil {
 		base.Close()
@@ -122,11 +122,6 @@ func (w *session) adoptBase(ctx context.Context, base *source) error {
 	}
 	w.base, w.indexes = base, indexes
 	return nil
-}
-
-// markBaseDamaged records a failed verification in the group's last snapshot.
-func (w *session) markBaseDamaged(ctx context.Context) error {
-	return w.store.amend(ctx, w.baseName, "verify_state", manifest.Result{UPID: manifest.ServerUPID(""), State: datastore.Failed})
 }
 
 // namespaceFile is an empty object by which Proxmox Backup Server recognizes a namespace.
@@ -307,7 +302,7 @@ func (i *indexWriter) Close(ctx context.Context, size int64, checksum datastore.
 	return w.lease.guard(ctx, func(ctx context.Context) error {
 		err := w.lockChunks(ctx, sealed)
 		if errors.Is(err, fs.ErrNotExist) && w.base != nil { // or every later backup would fail on it too
-			err = errors.Join(fmt.Errorf("the previous backup is damaged, so the next one will upload what is missing: %w", err), w.markBaseDamaged(ctx))
+			err = errors.Join(fmt.Errorf("the previous backup is damaged, so the next one will upload what is missing: %w", err), backend.MarkDamaged(ctx, w.store.amend, w.baseName))
 		}
 		if err != nil {
 			return err
