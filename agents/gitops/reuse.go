@@ -32,10 +32,8 @@ type followedGuests map[uint32]*followedGuest
 
 func followGuests(files treesync.Files) followedGuests {
 	guests := followedGuests{}
-	for path, content := range files {
-		if g, isGuest := layout.GuestOf(path); isGuest {
-			guests[g.VMID] = &followedGuest{kind: g.Kind, text: string(content)}
-		}
+	for vmid, g := range treesync.GuestsOf(files) {
+		guests[vmid] = &followedGuest{kind: g.Kind, text: string(files[g.Path()])}
 	}
 	return guests
 }

@@ -75,7 +75,7 @@ type comparison struct {
 }
 
 func newComparison(tree *view.View, source, base Files) (*comparison, error) {
-	c := &comparison{tree: tree, source: source, base: base, inTree: map[uint32]layout.Guest{}, inSource: guestsOf(source), guestsOfBase: guestsOf(base)}
+	c := &comparison{tree: tree, source: source, base: base, inTree: map[uint32]layout.Guest{}, inSource: GuestsOf(source), guestsOfBase: GuestsOf(base)}
 	guests, err := c.tree.Guests()
 	for _, g := range guests {
 		c.inTree[g.VMID] = g
@@ -306,7 +306,7 @@ func LocalChanges(tree fs.FS, source Files) (changes []Change, err error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &comparison{tree: view.New(tree), source: source, inTree: guestsOf(files), inSource: guestsOf(source)}
+	c := &comparison{tree: view.New(tree), source: source, inTree: GuestsOf(files), inSource: GuestsOf(source)}
 	for path, old := range source {
 		change := Change{Path: path, Old: old}
 		if g, isGuest := layout.GuestOf(path); isGuest && c.inTree[g.VMID].Kind == g.Kind {

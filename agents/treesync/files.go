@@ -176,8 +176,8 @@ func VMIDOf(path string) uint32 {
 	return cmp.Or(g.VMID, power, rules)
 }
 
-// guestsOf returns the guests among some files, by VMID.
-func guestsOf(files Files) map[uint32]layout.Guest {
+// GuestsOf returns the guests among some files, by VMID.
+func GuestsOf(files Files) map[uint32]layout.Guest {
 	all := map[uint32]layout.Guest{}
 	for path := range files {
 		if g, isGuest := layout.GuestOf(path); isGuest {

@@ -47,7 +47,7 @@ func (ids Identities) clone() Identities {
 // After returns the identities once the changes from a base to a source are committed. Those of
 // new guests are left to Learn.
 func (ids Identities) After(base, source Files, changes []Change) Identities {
-	next, inSource, inBase := ids.clone(), guestsOf(source), guestsOf(base)
+	next, inSource, inBase := ids.clone(), GuestsOf(source), GuestsOf(base)
 	for vmid, known := range ids.Guests {
 		_, isInSource := inSource[vmid]
 		switch {
