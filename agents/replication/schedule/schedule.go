@@ -11,6 +11,7 @@ import (
 
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/calendar"
 	"etcpve/cfs/layout"
 )
@@ -123,8 +124,8 @@ func (s Scheduler) Next(j Job, state State) int64 {
 		return state.LastTry + 60
 	case state.WasOutdated && j.Outdated == "": // the fault has gone, as when the copy's storage is back
 		return 1
-	case j.IsMirrored() && n > 0: // 5 seconds, and then twice as long each time
-		return state.LastTry + min(int64(5)<<min(n-1, 6), each)
+	case j.IsMirrored() && n > 0:
+		return state.LastTry + int64(wait.AfterFailures(int(n), 5*time.Second, each*time.Second).Seconds())
 	case j.IsMirrored() && !j.InSync, j.Outdated != "" && n == 0:
 		return 1
 	case n > 3:

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"etcpve/agents/guest/replica"
+	"etcpve/cfs/layout"
 )
 
 func TestCopiesAreComparedOnScheduleAndInterruptionsDoNotHoldUpUpdates(t *testing.T) {
@@ -70,6 +71,16 @@ func TestAJobRunsWhenItsCopyIsBack(t *testing.T) {
 	expectNext("when it is back", 1)
 	_ = s.Run(t.Context(), j, 1100)
 	expectNext("after another failure", 1700)
+}
+
+func TestASynchronousJobIsRetriedAfterDelaysThatDouble(t *testing.T) {
+	s := Scheduler{Node: "n1", Online: func(string) bool { return true }}
+	j := Job{Job: replica.Job{ID: "100-0", Target: "n2", Sync: true}, Kind: layout.QEMU}
+	for failures, want := range map[int]int64{1: 5, 2: 10, 6: 160, 7: 300, 1000: 300} {
+		if got := s.Next(j, State{LastTry: 1000, Failures: failures}) - 1000; got != want {
+			t.Errorf("after %d failures: due in %d s, want %d s", failures, got, want)
+		}
+	}
 }
 
 func TestARunOfTheLastBootDoesNotCountAsRunning(t *testing.T) {
