@@ -60,11 +60,6 @@ func (r Rules) Allowed(c Caller, path string, privileges ...string) bool {
 	return r.Check(c, path, privileges...) == nil
 }
 
-// AllowedAny reports whether a caller has one of these privileges on a path.
-func (r Rules) AllowedAny(c Caller, path string, privileges ...string) bool {
-	return r.CheckAny(c, path, privileges...) == nil
-}
-
 // Check returns why a caller may not do what needs all these privileges on a
 // path: a *Denied, or what Active says.
 func (r Rules) Check(c Caller, path string, privileges ...string) error {

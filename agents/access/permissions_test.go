@@ -160,7 +160,7 @@ func TestOnlyTheActiveAreAllowed(t *testing.T) {
 		}
 	}
 	ann := caller(t, "ann@pve")
-	if r.Allowed(ann, "/vms/400", "VM.Audit", "VM.PowerMgmt") || !r.AllowedAny(ann, "/vms/400", "VM.PowerMgmt", "VM.Audit") {
+	if r.Allowed(ann, "/vms/400", "VM.Audit", "VM.PowerMgmt") || r.CheckAny(ann, "/vms/400", "VM.PowerMgmt", "VM.Audit") != nil {
 		t.Error("one privilege is as good as two, or two are needed where one is enough")
 	}
 	if err := r.CheckAny(ann, "/nodes", "Sys.Audit", "Sys.Modify"); err == nil || err.Error() != "Permission check failed (/nodes, Sys.Audit|Sys.Modify)" {

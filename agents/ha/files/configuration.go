@@ -107,13 +107,6 @@ func (t Tree) Services() (resources.Services, error) {
 	return resources.Parse(text), err
 }
 
-// Manages reports whether HA looks after a service. One that it is to ignore is
-// nobody's.
-func (t Tree) Manages(sid string) (bool, error) {
-	all, err := t.Services()
-	return all.Managed(sid), err
-}
-
 // options say what the options of a resource mean. They report whether a value
 // is understood, and else change nothing.
 var options = map[string]func(*ha.Resource, string) bool{
