@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"etcpve/cfs/consensus"
+	"etcpve/cfs/format/corosync"
 )
 
 // Limits of the queue of joining nodes.
@@ -60,11 +61,16 @@ func (c *Cluster) inTurn(ctx context.Context, node string, enter func() error) e
 
 // countArriving returns how many of the nodes that this member has let in are still on their way.
 func (c *Cluster) countArriving(ctx context.Context) int {
-	s, d := c.order.Status(), c.Definition()
+	s := c.order.Status()
+	file, _ := c.config.Tree.Lookup(corosync.File)
+	d, _ := define(file.Data) // c.Definition may still lack the node that was let in last
 	maps.DeleteFunc(c.joins.arriving, func(node string, since time.Time) bool {
-		n, _ := d.Node(node)
+		n, isDefined := d.Node(node)
+		if !isDefined || time.Since(since) > arriveWithin {
+			return true
+		}
 		peers, _ := c.route(uint64(n.ID))
-		return peers == nil || time.Since(since) > arriveWithin || c.seen.IsAlive(node) && c.caughtUp(ctx, peers, node, s.Commit)
+		return peers != nil && c.seen.IsAlive(node) && c.caughtUp(ctx, peers, node, s.Commit)
 	})
 	return len(c.joins.arriving)
 }
