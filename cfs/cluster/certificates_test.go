@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"etcpve/cfs/join"
+	"etcpve/fixtures/await"
 )
 
 const year = 365 * 24 * time.Hour
@@ -26,12 +27,14 @@ func (m *machine) lasting() bool {
 	return err == nil && !join.IsDue(cert, m.now())
 }
 
+// renew does a round of keepCertificates. Like that, it tries again: the node's own round may be
+// writing the same file, and a clock that the test has just set looks wrong until it is measured again.
 func (m *machine) renew() {
 	m.t.Helper()
-	_, err := m.cluster.renewOwn(m.t.Context(), false)
-	if err := errors.Join(err, m.cluster.renewShown(m.t.Context()), m.cluster.renewAuthority(m.t.Context())); err != nil {
-		m.t.Fatalf("%s: %v", m.name, err)
-	}
+	await.Poller{Timeout: patience}.Until(m.t, "the renewal on "+m.name, func() error {
+		_, err := m.cluster.renewOwn(m.t.Context(), false)
+		return errors.Join(err, m.cluster.renewShown(m.t.Context()), m.cluster.renewAuthority(m.t.Context()))
+	})
 }
 
 // TestCertificatesOutliveTheCluster runs three nodes for 25 years, in which all that was

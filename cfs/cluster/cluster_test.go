@@ -227,7 +227,7 @@ func (m *machine) votes(n int) func() bool {
 	return func() bool { return len(m.order.Status().Voters) == n }
 }
 
-// three makes a cluster of three nodes.
+// three makes a cluster of three nodes, and waits until each of them knows all about it.
 func three(t *testing.T) (a, b, c *machine) {
 	t.Helper()
 	a, b, c = newMachine(t, 1), newMachine(t, 2), newMachine(t, 3)
@@ -240,8 +240,10 @@ func three(t *testing.T) (a, b, c *machine) {
 	b.eventually("having the tree", b.has("before", "the cluster"))
 	a.eventually("two votes", a.votes(2))
 	c.enter(a)
-	a.eventually("three votes", a.votes(3))
-	for _, m := range []*machine{b, c} {
+	for _, m := range []*machine{a, b, c} {
+		m.eventually("three votes", m.votes(3))
+		m.eventually("three defined nodes", func() bool { return len(m.cluster.Definition().Nodes) == 3 })
+		m.eventually("three nodes online", func() bool { return len(m.cluster.Alive()) == 3 })
 		m.eventually("quorate", m.order.Quorate)
 	}
 	c.eventually("having the authority", func() bool { _, ok := c.tree.Lookup(authorityKey); return ok })

@@ -35,6 +35,9 @@ func TestANodeWithAnEmptyLogGetsNoVote(t *testing.T) {
 	b.enter(a)
 	a.eventually("an answer of n2", func() bool {
 		peers, _ := a.cluster.route(2)
+		if peers == nil {
+			return false
+		}
 		_, err := where(t.Context(), peers, "n2")
 		return err == nil
 	})
