@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"etcpve/agents/guest/power"
@@ -14,14 +15,21 @@ import (
 	"etcpve/agents/qemu/prepare/firmware"
 )
 
-// boot lets a stopped VM run, and returns its console from the first instruction on.
-func (n *node) boot() *console {
+// pipeConsole returns a console for all runs of a VM, and the line of its configuration. A socket
+// would hold only some 280 characters, since QEMU sends each by itself. If the test reads late, the
+// firmware's output then times out, and its shell exits.
+func (n *node) pipeConsole() (c *console, line string) {
 	n.Helper()
-	n.power(power.Paused)
-	n.awaitStatus("guest", "paused")
-	c := n.console()
-	n.power(power.Running)
-	return c
+	path := filepath.Join(n.TempDir(), "console")
+	open := func(suffix string) *os.File {
+		n.must(syscall.Mkfifo(path+suffix, 0o600))
+		pipe, err := os.OpenFile(path+suffix, os.O_RDWR, 0)
+		n.must(err)
+		return pipe
+	}
+	input := open(".in")
+	n.Cleanup(func() { input.Close() })
+	return n.readConsole(input, open(".out")), "args: -serial pipe:" + path
 }
 
 // shell runs a command of the UEFI shell and waits for its end.
@@ -47,11 +55,13 @@ func TestAnOldEFIDiskSurvivesTheUpgradeToDebian13(t *testing.T) {
 	}
 	saved := n.image("vm-100-state.raw")
 	n.must(exec.Command("qemu-img", "create", "-f", "qcow2", filepath.Join(n.images, "images/100/vm-100-disk-0.qcow2"), "128K").Run())
-	n.conf("machine: pc-q35-7.1", "memory: 128", "bios: ovmf", "vga: none", "serial0: socket", "startup: down=0", "efidisk0: local:100/vm-100-disk-0.qcow2,size=128K")
+	c, serial := n.pipeConsole()
+	n.conf("machine: pc-q35-7.1", "memory: 128", "bios: ovmf", "vga: none", serial, "startup: down=0", "efidisk0: local:100/vm-100-disk-0.qcow2,size=128K")
 	n.begin()
-	c := n.boot()
+	n.power(power.Running)
 	n.awaitLine(c, "UEFI Interactive Shell")
 	n.shell(c, "ver")
+	n.awaitStatus("guest", "running")
 	saving, err := state.Begin(t.Context(), state.Talker(n.agent.talker(100)), cmdline.PrivateFile(n.run, 100, "save"), filepath.Join(n.images, "images/100/vm-100-state.raw"))
 	n.must(err)
 	n.must(saving.Finish(t.Context()))
@@ -66,12 +76,15 @@ func TestAnOldEFIDiskSurvivesTheUpgradeToDebian13(t *testing.T) {
 	n.begin()
 	n.await("the notice of the conversion", func() bool { return strings.Contains(n.status("warning"), "the next boot converts the EFI disk") })
 	n.must(os.WriteFile(cmdline.RunFile(n.run, 100, ResumeExt), fmt.Appendf(nil, `{"volume":%q}`, saved), 0o600))
-	c = n.boot()
+	n.power(power.Running)
+	n.awaitStatus("guest", "running")
 	n.shell(c, "setvar Boot0042 -nv -bs -rt =0100000016004b00650070007400000002010c00d041030a000000000101060000107fff0400") // "Kept"
 	n.shell(c, "setvar BootNext -nv -bs -rt =4200")
 	n.switchOff()
 
-	n.awaitLine(n.boot(), `Boot0042 "Kept"`)
+	n.power(power.Running)
+	n.awaitLine(c, `Boot0042 "Kept"`)
+	n.awaitStatus("guest", "running")
 	n.settled()
 	conf, err := os.ReadFile(filepath.Join(n.tree, "nodes/n1/qemu-server/100.conf"))
 	if want := "efidisk0: local:100/vm-100-disk-0.qcow2,efitype=4m,size=528K\n"; err != nil || !strings.Contains(string(conf), want) {

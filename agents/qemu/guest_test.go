@@ -3,6 +3,7 @@ package qemu
 import (
 	"bufio"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -32,7 +33,7 @@ func linux(t *testing.T) string {
 
 // A console is the guest's serial line.
 type console struct {
-	net.Conn
+	io.Writer
 	lines chan string
 }
 
@@ -40,17 +41,22 @@ func (n *node) console() *console {
 	n.Helper()
 	conn, err := net.Dial("unix", cmdline.RunFile(n.run, 100, "serial0"))
 	n.must(err)
-	c := &console{conn, make(chan string, 1000)}
+	return n.readConsole(conn, conn)
+}
+
+// readConsole collects the lines of output until the test ends.
+func (n *node) readConsole(input io.Writer, output io.ReadCloser) *console {
+	c := &console{input, make(chan string, 1000)}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		defer close(c.lines)
-		for scan := bufio.NewScanner(conn); scan.Scan(); {
+		for scan := bufio.NewScanner(output); scan.Scan(); {
 			c.lines <- scan.Text()
 		}
 	}()
 	n.Cleanup(func() {
-		conn.Close()
+		output.Close()
 		<-done
 	})
 	return c
