@@ -92,6 +92,21 @@ func TestCheckKnowsTheKeysOfProxmoxVE92(t *testing.T) {
 	}
 }
 
+func TestCheckFindsImpliedAndLaterHardware(t *testing.T) {
+	for config, want := range map[string]string{
+		"ostype: win11\nmachine: q35\nmeta: creation-qemu=11.0.0\n":        "machine: version 11.0 is newer",
+		"ostype: win11\nmachine: pc-q35-9.2\nmeta: creation-qemu=11.0.0\n": "",
+		"ostype: l26\nmachine: q35\nmeta: creation-qemu=11.0.0\n":          "",
+		"machine: q35\n\n[PENDING]\nmachine: pc-q35-11.0\n":                "with the pending changes: version 11.0 is newer",
+		"machine: q35\n\n[s1]\ncpu: DiamondRapids\n":                       "after a rollback to 's1': QEMU 10.0 lacks",
+	} {
+		out, code := pvecm(t, "", "check", writeTree(t, map[string]string{"nodes/a/qemu-server/100.conf": config}))
+		if !strings.Contains(out, want) || (code == 0) != (want == "") {
+			t.Errorf("%q: got exit code %d and %q, want %q", config, code, out, want)
+		}
+	}
+}
+
 func TestCheckPassesAnOrdinaryTreeAndRefusesAnotherDirectory(t *testing.T) {
 	dir := writeTree(t, map[string]string{"nodes/a/qemu-server/100.conf": "machine: q35\nscsi0: local:100/vm-100-disk-0.raw\n"})
 	if out, code := pvecm(t, "", "check", dir); code != 0 {

@@ -32,22 +32,67 @@ func ofGuest(g layout.Guest, content, qemu string) (all []text.Error) {
 			note("vmstate", "the memory of the snapshot '%s' cannot be loaded; after a rollback to it, delete the key vmstate to boot from its disks", name)
 		}
 	}
-	machine := config.Main.Get("machine")
-	if pinned := version.FindString(machine); isNewer(pinned, qemu) {
-		note("machine", "version %s is newer than QEMU %s, so the guest will see slightly different hardware", pinned, qemu)
+	current := hardwareDifferences(config.Main, qemu)
+	for _, e := range current {
+		note(e.Key, "%s", e.Message)
 	}
-	cpu, _ := config.Main.Values(g.Kind, "cpu") // the syntax check reports its problems
+	for when, s := range laterSettings(config) {
+		for _, e := range hardwareDifferences(s, qemu) {
+			if !slices.Contains(current, e) {
+				note(e.Key, "%s: %s", when, e.Message)
+			}
+		}
+	}
+	return all
+}
+
+// laterSettings returns the settings that a VM can get without an edit, by the event that brings them.
+func laterSettings(config *guest.Config) map[string]*guest.Section {
+	next := config.Main.Clone()
+	for key := range config.Pending.Deletions() {
+		next.Delete(key)
+	}
+	for _, key := range config.Pending.Keys() {
+		next.Set(key, config.Pending.Get(key))
+	}
+	later := map[string]*guest.Section{"with the pending changes": next}
+	for name, snapshot := range config.Snapshots {
+		later[fmt.Sprintf("after a rollback to '%s'", name)] = snapshot
+	}
+	return later
+}
+
+// machineVersion returns the version that a VM's hardware is pinned to, or "". A Windows VM that names
+// none keeps the version that it was created with, if that is 9.1 or later.
+func machineVersion(s *guest.Section) string {
+	named := version.FindString(s.Get("machine"))
+	meta, _ := s.Values(layout.QEMU, "meta") // the syntax check reports its problems
+	created := version.FindString(meta["creation-qemu"])
+	isWindows := strings.HasPrefix(s.Get("ostype"), "w")
+	if named == "" && isWindows && isNewer(created, "9.0") {
+		return created
+	}
+	return named
+}
+
+// hardwareDifferences judges the machine, CPU and firmware of a VM.
+func hardwareDifferences(s *guest.Section, qemu string) (all []text.Error) {
+	note := func(key, message string) { all = append(all, text.Error{Key: key, Message: message}) }
+	if pinned := machineVersion(s); isNewer(pinned, qemu) {
+		note("machine", fmt.Sprintf("version %s is newer than QEMU %s, so the guest will see slightly different hardware", pinned, qemu))
+	}
+	cpu, _ := s.Values(layout.QEMU, "cpu") // the syntax check reports its problems
 	if problem := missingCPUModel(cpu["cputype"], qemu); problem != "" {
-		note("cpu", "%s", problem)
+		note("cpu", problem)
 	}
-	if !config.Main.Has("efidisk0") || config.Main.Get("bios") != "ovmf" {
+	if !s.Has("efidisk0") || s.Get("bios") != "ovmf" {
 		return all
 	}
-	efi, _ := config.Main.Values(g.Kind, "efidisk0") // the syntax check reports its problems
+	efi, _ := s.Values(layout.QEMU, "efidisk0") // the syntax check reports its problems
 	if efi["efitype"] != "4m" {
 		note("efidisk0", "on Debian 13, this 2 MB EFI disk is converted to efitype=4m at the next boot")
 	}
-	if schema.IsTrue(efi["pre-enrolled-keys"], false) && !strings.Contains(machine, "q35") {
+	if schema.IsTrue(efi["pre-enrolled-keys"], false) && !strings.Contains(s.Get("machine"), "q35") {
 		note("efidisk0", "Secure Boot is enforced only with a q35 machine")
 	}
 	return all
