@@ -71,6 +71,10 @@ func creation(m ovf.Machine, source, folder string) method.Record {
 		}
 	}
 	for _, d := range m.Disks {
+		if d.File == "" { // clients import every disk that is listed
+			m.Warnings = append(m.Warnings, ovf.Warning{Key: d.Address, Message: fmt.Sprintf("the blank disk of %d bytes is not created; add it afterwards", d.Bytes)})
+			continue
+		}
 		disks[d.Address] = method.Record{"volid": folder + "/" + d.File, "size": d.Bytes}
 	}
 	for _, n := range m.Nets {
@@ -79,6 +83,9 @@ func creation(m ovf.Machine, source, folder string) method.Record {
 	if m.Settings["bios"] == "ovmf" {
 		disks["efidisk0"] = 1
 		warnings = append(warnings, method.Record{"type": "efi-state-lost", "key": "bios", "value": "ovmf"})
+	}
+	for _, w := range m.Warnings {
+		warnings = append(warnings, method.Record{"type": "not-imported", "value": w.String()})
 	}
 	return method.Record{"type": "vm", "source": source, "create-args": settings, "disks": disks, "net": nets, "warnings": warnings}
 }

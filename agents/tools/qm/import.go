@@ -11,6 +11,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"etcpve/agents/kit/compressed"
@@ -90,10 +91,23 @@ func (o origin) beside(file string) (name, at string) {
 		name, at = path.Dir(o.volume), filepath.Dir(o.path)
 	}
 	at = filepath.Join(at, file)
-	if o.volume == "" {
+	name += "/" + file
+	_, volume, _ := strings.Cut(name, ":")
+	if _, err := storage.ParseFile(volume); o.volume == "" || err != nil { // not every file name is valid in a volume ID
 		return at, at
 	}
-	return name + "/" + file, at
+	return name, at
+}
+
+// has reports whether a file lies beside the source, or in it.
+func (o origin) has(file string) bool {
+	_, at := o.beside(file)
+	if archive, member, ok := image.SplitArchive(at); ok {
+		_, err := image.Find(archive, member)
+		return err == nil
+	}
+	_, err := os.Lstat(at)
+	return err == nil
 }
 
 // maxManifest is the largest manifest that is read, in bytes.
@@ -121,7 +135,7 @@ func (o origin) machine() (ovf.Machine, error) {
 			if err != nil {
 				return ovf.Machine{}, fmt.Errorf("%s: no manifest: %w", o.path, err)
 			}
-			if filepath.Ext(head.Name) == ".ovf" {
+			if strings.EqualFold(filepath.Ext(head.Name), ".ovf") {
 				return ovf.Parse(io.LimitReader(r, maxManifest))
 			}
 		}
@@ -144,9 +158,15 @@ func (p Node) importVM(ctx context.Context, c *cli.Call) error {
 	if err != nil {
 		return err
 	}
+	m.UseExistingFiles(o.has)
 	params, err := o.settings(m, c)
 	if err != nil {
 		return err
+	}
+	for _, w := range m.Warnings {
+		if !c.Has(w.Key) && !slices.Contains(schema.SplitList(c.Value("delete")), w.Key) {
+			fmt.Fprintln(c.Err, "warning:", w)
+		}
 	}
 	vmid := vmidOf(c)
 	if c.Bool("dryrun") {
@@ -163,24 +183,45 @@ func (p Node) importVM(ctx context.Context, c *cli.Call) error {
 	return p.do(ctx, c, verbs.Create, vmid, params)
 }
 
-// settings returns the options of the command that creates the VM.
-func (o origin) settings(m ovf.Machine, c *cli.Call) (map[string]string, error) {
+// withDisks returns the settings of a machine, and the options that create its disks.
+func (o origin) withDisks(m ovf.Machine, c *cli.Call) (map[string]string, error) {
 	params := map[string]string{}
 	maps.Copy(params, m.Settings)
 	if m.Settings["bios"] == "ovmf" {
 		params["efidisk0"] = c.Value("storage") + ":1,efitype=4m"
 	}
 	for _, d := range m.Disks {
-		name, at := o.beside(d.File)
-		if err := selfContained(at); errors.Is(err, image.ErrDescriptor) {
-			name = at // it is accepted only by its path, and the task checks the files that it names
-		} else if err != nil {
+		content, err := o.content(d)
+		if err != nil {
 			return nil, fmt.Errorf("%s: %w", d.Address, err)
 		}
-		params[d.Address] = c.Value("storage") + ":0,import-from=" + name
+		params[d.Address] = c.Value("storage") + ":" + content
 		if c.Has("format") {
 			params[d.Address] += ",format=" + c.Value("format")
 		}
+	}
+	return params, nil
+}
+
+// content returns what follows "STORAGE:" in the option that creates a disk.
+func (o origin) content(d ovf.Disk) (string, error) {
+	if d.File == "" {
+		mebibytes := (d.Bytes-1)>>20 + 1
+		return strconv.FormatFloat(float64(mebibytes)/1024, 'f', -1, 64), nil
+	}
+	name, at := o.beside(d.File)
+	err := selfContained(at)
+	if errors.Is(err, image.ErrDescriptor) {
+		name, err = at, nil // it is accepted only by its path, and the task checks the files that it names
+	}
+	return "0,import-from=" + name, err
+}
+
+// settings returns the options of the command that creates the VM.
+func (o origin) settings(m ovf.Machine, c *cli.Call) (map[string]string, error) {
+	params, err := o.withDisks(m, c)
+	if err != nil {
+		return nil, err
 	}
 	for _, n := range m.Nets {
 		params[n.Key] = "model=" + n.Model

@@ -96,6 +96,32 @@ func TestImport(t *testing.T) {
 	}
 }
 
+// TestImportCreatesBlankDisksAndWarns also has a file whose name is not valid in a volume ID.
+func TestImportCreatesBlankDisksAndWarns(t *testing.T) {
+	p, dir := newPlace(t), t.TempDir()
+	storages, err := os.ReadFile(filepath.Join(p.Tree, "storage.cfg"))
+	must(t, err)
+	must(t, os.WriteFile(filepath.Join(p.Tree, "storage.cfg"), fmt.Appendf(storages, "\ndir: depot\n\tpath %s\n\tcontent import\n", dir), 0o644))
+	manifest := strings.NewReplacer("disk.vmdk", "disk%20(1).raw", "VmxNet3", "PCNet32",
+		"</DiskSection>", `<Disk diskId="blank" capacity="3000000"/></DiskSection>`,
+		"</VirtualHardwareSection>", "<Item><ResourceType>17</ResourceType><HostResource>ovf:/disk/blank</HostResource><Parent>7</Parent></Item></VirtualHardwareSection>",
+	).Replace(appliance)
+	must(t, os.Mkdir(dir+"/import", 0o755))
+	must(t, os.WriteFile(dir+"/import/box.ovf", []byte(manifest), 0o644))
+	must(t, os.WriteFile(dir+"/import/disk (1).raw", make([]byte, 1<<20), 0o644))
+	for _, c := range []struct{ vmid, command, warning string }{
+		{"400", "import 400 depot:import/box.ovf --storage local", `warning: net0: the model "PCNet32" becomes e1000`},
+		{"401", "importovf 401 " + dir + "/import/box.ovf local", "warning: importovf creates no network cards"},
+	} {
+		if got := p.qm(t, c.command); !strings.Contains(got, c.warning) || !strings.HasSuffix(got, "\n0") {
+			t.Fatalf("%s: got %q, want success and %q", c.command, got, c.warning)
+		}
+		if got := p.qm(t, "config "+c.vmid); !strings.Contains(got, "size=1M\nscsi1: ") || !strings.Contains(got, "size=3M\n") {
+			t.Errorf("%s: got %q, want disks of 1 and 3 MiB", c.command, got)
+		}
+	}
+}
+
 // storagePath returns where the storage "local" keeps its files.
 func storagePath(t *testing.T, p Node) string {
 	t.Helper()

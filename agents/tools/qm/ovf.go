@@ -2,12 +2,11 @@ package qm
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"etcpve/agents/qemu"
 	"etcpve/agents/qemu/archive/ovf"
@@ -36,6 +35,16 @@ func (p Node) importOVF(ctx context.Context, c *cli.Call) error {
 	if err != nil {
 		return err
 	}
+	o := origin{path: path}
+	m.UseExistingFiles(o.has)
+	for _, w := range m.Warnings {
+		if !strings.HasPrefix(w.Key, "net") {
+			fmt.Fprintln(c.Err, "warning:", w)
+		}
+	}
+	if len(m.Nets) > 0 {
+		fmt.Fprintln(c.Err, "warning: importovf creates no network cards; add them afterwards, or use 'qm import'")
+	}
 	if c.Bool("dryrun") {
 		return showOVF(c, m, filepath.Dir(path))
 	}
@@ -43,19 +52,9 @@ func (p Node) importOVF(ctx context.Context, c *cli.Call) error {
 	if g, ok := p.find(vmid); ok {
 		return fmt.Errorf("unable to create VM %d - VM %d already exists on node '%s'", vmid, vmid, g.Node)
 	}
-	params := maps.Clone(m.Settings)
-	for _, d := range m.Disks {
-		image := filepath.Join(filepath.Dir(path), d.File)
-		if info, err := os.Lstat(image); err != nil || !info.Mode().IsRegular() {
-			return errors.Join(err, fmt.Errorf("'%s' is not a file", image))
-		}
-		params[d.Address] = c.Value("storage") + ":0,import-from=" + image
-		if c.Has("format") {
-			params[d.Address] += ",format=" + c.Value("format")
-		}
-	}
-	if m.Settings["bios"] == "ovmf" {
-		params["efidisk0"] = c.Value("storage") + ":1,efitype=4m"
+	params, err := o.withDisks(m, c)
+	if err != nil {
+		return err
 	}
 	return p.do(ctx, c, verbs.Create, vmid, params)
 }
@@ -64,6 +63,10 @@ func (p Node) importOVF(ctx context.Context, c *cli.Call) error {
 func showOVF(c *cli.Call, m ovf.Machine, dir string) error {
 	disks, nets := []any{}, map[string]any{}
 	for _, d := range m.Disks {
+		if d.File == "" {
+			disks = append(disks, map[string]any{"disk_address": d.Address, "virtual_size": d.Bytes})
+			continue
+		}
 		bytes := d.Bytes
 		if _, head, err := image.Detect(filepath.Join(dir, d.File)); err == nil && head.Size > 0 {
 			bytes = head.Size

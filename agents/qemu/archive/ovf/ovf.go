@@ -1,16 +1,16 @@
 // Package ovf parses the OVF manifest of an exported VM into settings, disks and NICs.
 //
 // It ignores XML namespaces, in which exporters differ. It resolves no entities, opens no referenced
-// file, and accepts only files beside the manifest.
+// file, and accepts only files beside the manifest. What it leaves out or changes, it reports as
+// a warning.
 package ovf
 
 import (
-	"encoding/xml"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"math"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,25 +22,37 @@ type Machine struct {
 	Settings map[string]string // of the configuration
 	Disks    []Disk
 	Nets     []Net
+	Warnings []Warning
+
+	undecoded map[string]string // the references to files as they were written, by Disk.File
+}
+
+// A Warning names something in the manifest that the VM does not get, or gets in another form.
+type Warning struct {
+	Key     string // of the configuration, if it is about one
+	Message string
+}
+
+func (w Warning) String() string {
+	if w.Key == "" {
+		return w.Message
+	}
+	return w.Key + ": " + w.Message
+}
+
+func (m *Machine) warn(key, format string, args ...any) {
+	m.Warnings = append(m.Warnings, Warning{key, fmt.Sprintf(format, args...)})
 }
 
 // A Disk is one disk image.
 type Disk struct {
 	Address string // the key of the drive, such as scsi0
-	File    string // beside the manifest
+	File    string // beside the manifest; "" for a blank disk
 	Bytes   int64  // size as declared
 }
 
 // A Net is one network card.
 type Net struct{ Key, Model string }
-
-// An element is one XML element with namespaces left out.
-type element struct {
-	name     string
-	attrs    map[string]string
-	text     string
-	children []*element
-}
 
 // Parse reads a manifest.
 func Parse(manifest io.Reader) (Machine, error) {
@@ -53,92 +65,15 @@ func Parse(manifest io.Reader) (Machine, error) {
 		return Machine{}, errors.New("ovf: the manifest describes no virtual system")
 	}
 	m := Machine{Settings: map[string]string{}}
-	// Version 2.0 has elements of their own for disks and network cards.
-	items := system.all("Item", "StorageItem", "EthernetPortItem")
+	items := m.hardware(root, system)
 	m.settings(system, items)
 	if err := m.disks(root, items); err != nil {
 		return Machine{}, fmt.Errorf("ovf: %w", err)
 	}
-	for _, item := range items {
-		if item.value("ResourceType") == network {
-			m.Nets = append(m.Nets, Net{"net" + strconv.Itoa(len(m.Nets)), netModel(item.value("ResourceSubType"))})
-		}
-	}
+	m.nets(items)
+	m.warnOfDevices(items)
+	m.warnOfSections(root, system)
 	return m, nil
-}
-
-// maxDepth bounds what a manifest can make the reader keep.
-const maxDepth = 64
-
-// read makes a tree of the manifest. The decoder knows no entities but XML's
-// own, and refuses all others.
-func read(manifest io.Reader) (*element, error) {
-	d := xml.NewDecoder(manifest)
-	var open []*element
-	var root *element
-	for {
-		token, err := d.Token()
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err != nil {
-			return nil, err
-		}
-		switch t := token.(type) {
-		case xml.StartElement:
-			e := &element{name: t.Name.Local, attrs: map[string]string{}}
-			for _, a := range t.Attr {
-				e.attrs[a.Name.Local] = a.Value
-			}
-			if len(open) == 0 {
-				root = e
-			} else {
-				above := open[len(open)-1]
-				above.children = append(above.children, e)
-			}
-			if open = append(open, e); len(open) > maxDepth {
-				return nil, errors.New("the OVF manifest is refused: its XML elements are nested too deeply")
-			}
-		case xml.EndElement:
-			open = open[:len(open)-1]
-		case xml.CharData:
-			if len(open) > 0 {
-				open[len(open)-1].text += string(t)
-			}
-		}
-	}
-	if root == nil {
-		return nil, errors.New("the OVF manifest is empty")
-	}
-	return root, nil
-}
-
-// all returns the elements of some names below e, in order.
-func (e *element) all(names ...string) (found []*element) {
-	for _, c := range e.children {
-		if slices.Contains(names, c.name) {
-			found = append(found, c)
-		}
-		found = append(found, c.all(names...)...)
-	}
-	return found
-}
-
-func (e *element) find(name string) *element {
-	if found := e.all(name); len(found) > 0 {
-		return found[0]
-	}
-	return nil
-}
-
-// value is the text of a child.
-func (e *element) value(name string) string {
-	for _, c := range e.children {
-		if c.name == name {
-			return strings.TrimSpace(c.text)
-		}
-	}
-	return ""
 }
 
 // Resource types of CIM.
@@ -150,16 +85,14 @@ const (
 	logical   = "31" // a disk as well, without the drive
 )
 
-// buses are the controllers that disks hang on.
-var buses = map[string]string{"5": "ide", "6": "scsi", "20": "sata"}
-
 func (m *Machine) settings(system *element, items []*element) {
-	name := system.value("Name")
-	if name == "" {
-		name = system.attrs["id"]
-	}
-	if name = dnsName(name); name != "" {
+	given := cmp.Or(system.value("Name"), system.attrs["id"])
+	name := dnsName(given)
+	if name != "" {
 		m.Settings["name"] = name
+	}
+	if name != strings.Join(strings.Fields(given), "-") {
+		m.warn("name", "%q is not a DNS name, and becomes %q", given, name)
 	}
 	for _, item := range items {
 		switch quantity := item.value("VirtualQuantity"); item.value("ResourceType") {
@@ -172,6 +105,9 @@ func (m *Machine) settings(system *element, items []*element) {
 	m.Settings["ostype"] = "other"
 	if os := system.find("OperatingSystemSection"); os != nil {
 		m.Settings["ostype"] = osType(os.attrs["id"])
+		if m.Settings["ostype"] == "other" {
+			m.warn("ostype", "the operating system %q becomes 'other'", cmp.Or(os.value("Description"), os.attrs["id"]))
+		}
 	}
 	for _, c := range system.all("Config") {
 		if c.attrs["key"] == "firmware" && c.attrs["value"] == "efi" {
@@ -180,9 +116,9 @@ func (m *Machine) settings(system *element, items []*element) {
 	}
 }
 
-// dnsName makes a name of a guest out of any text.
+// dnsName makes a valid name of a guest out of any text, or returns "".
 func dnsName(text string) string {
-	return strings.Map(func(r rune) rune {
+	allowed := strings.Map(func(r rune) rune {
 		switch {
 		case unicode.IsSpace(r):
 			return '-'
@@ -191,6 +127,13 @@ func dnsName(text string) string {
 		}
 		return -1
 	}, text)
+	var labels []string
+	for label := range strings.SplitSeq(allowed, ".") {
+		if label = strings.Trim(label, "-"); label != "" {
+			labels = append(labels, label)
+		}
+	}
+	return strings.Join(labels, ".")
 }
 
 // units are the names of older manifests for powers of two.
@@ -240,85 +183,35 @@ func mebibytes(quantity, unit string) string {
 	return strconv.FormatInt(n*bytes>>20, 10)
 }
 
-// disks resolves each disk item through its host resource, the disk and its
-// file. Items that do not resolve are skipped.
-func (m *Machine) disks(root *element, items []*element) error {
-	controllers, files, disks := map[string]string{}, map[string]string{}, map[string]*element{}
-	for _, item := range items {
-		controllers[item.value("InstanceID")] = buses[item.value("ResourceType")]
-	}
-	for _, f := range root.all("File") {
-		files[f.attrs["id"]] = f.attrs["href"]
-	}
-	for _, d := range root.all("Disk") {
-		disks[d.attrs["diskId"]] = d
-	}
-	for _, item := range items {
-		if kind := item.value("ResourceType"); kind != disk && kind != logical {
-			continue
-		}
-		resource := item.value("HostResource")
-		d := disks[resource[strings.LastIndexByte(resource, '/')+1:]]
-		bus := controllers[item.value("Parent")]
-		if d == nil || files[d.attrs["fileRef"]] == "" || bus == "" {
-			continue
-		}
-		file := files[d.attrs["fileRef"]]
-		if file != filepath.Base(file) || file == "." || file == ".." {
-			return fmt.Errorf("file %q is not in the same directory as the manifest", file)
-		}
-		m.Disks = append(m.Disks, Disk{Address: bus + item.value("AddressOnParent"), File: file, Bytes: capacity(d)})
-	}
-	if len(files) > 0 && len(disks) > 0 && len(m.Disks) == 0 {
-		return fmt.Errorf("the manifest lists %d disks, but attaches none of them to the VM: refusing to import a VM without its disks", len(disks))
-	}
-	var order []string
-	for i := range m.Disks {
-		for slices.Contains(order, m.Disks[i].Address) { // of a second controller of the kind
-			m.Disks[i].Address = next(m.Disks[i].Address)
-		}
-		order = append(order, m.Disks[i].Address)
-	}
-	if len(order) > 0 {
-		m.Settings["boot"] = "order=" + strings.Join(order, ";")
-	}
-	return nil
-}
-
-// next counts up the number at the end of a key.
-func next(key string) string {
-	bus := strings.TrimRight(key, "0123456789")
-	n, err := strconv.Atoi(key[len(bus):])
-	if err != nil {
-		n = -1
-	}
-	return bus + strconv.Itoa(n+1)
-}
-
-// capacity is the declared size of a disk in bytes, 0 if it cannot be told.
-func capacity(d *element) int64 {
-	n, err := strconv.ParseInt(d.attrs["capacity"], 10, 64)
-	unit := int64(1)
-	if text := d.attrs["capacityAllocationUnits"]; text != "" {
-		var ok bool
-		if unit, ok = scale(text); !ok {
-			return 0
-		}
-	}
-	if err != nil || n < 0 || n > math.MaxInt64/unit {
-		return 0
-	}
-	return n * unit
-}
-
-// models are the network cards that exist here under the same name.
+// models are the network cards that keep their model, as in Proxmox VE.
 var models = []string{"e1000", "e1000e", "vmxnet3"}
 
-func netModel(kind string) string {
-	if kind = strings.ToLower(kind); slices.Contains(models, kind) {
-		return kind
+// maxNets is how many network cards a VM can have.
+const maxNets = 32
+
+func (m *Machine) nets(items []*element) {
+	for _, item := range items {
+		if item.value("ResourceType") != network {
+			continue
+		}
+		if len(m.Nets) == maxNets {
+			m.warn("", "the network card %s is not imported: a VM has at most %d", describe(item), maxNets)
+			continue
+		}
+		given := item.value("ResourceSubType")
+		n := Net{"net" + strconv.Itoa(len(m.Nets)), strings.ToLower(given)}
+		if !slices.Contains(models, n.Model) {
+			n.Model = "e1000"
+			m.warn(n.Key, "the model %q becomes e1000", given)
+		}
+		if address := item.value("Address"); address != "" {
+			m.warn(n.Key, "the MAC address %q is replaced by a new one", address)
+		}
+		if connection := item.value("Connection"); connection != "" {
+			m.warn(n.Key, "the connection to the network %q is not imported; choose a bridge", connection)
+		}
+		m.Nets = append(m.Nets, n)
 	}
-	return "e1000"
 }
 
 // osTypes are the operating systems of CIM, by the number a manifest gives.

@@ -76,8 +76,8 @@ async function importGuest(s: Resource, v: Volume) {
 	const [found, vmid] = await Promise.all([ask<Metadata>("GET", fill(`${base}/import-metadata`, s), { volume: v.volid }), ask("GET", "/cluster/nextid")]);
 	await storageForm(s, "import", "POST /nodes/{node}/qemu", {
 		text: textOf(
-			found.warnings?.map((w) => w.type),
-			", ",
+			found.warnings?.map((w) => (w.type === "not-imported" ? w.value : w.type)),
+			"; ",
 		),
 		fields: ["vmid", "name", "cores", "memory", "diskStorage", "bridge"],
 		labels: { diskStorage: t("storage") },
