@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -46,7 +47,7 @@ func newAlerts(p env, log *slog.Logger) (agent, error) {
 	}
 	return alerts.New(alerts.Options{
 		Options: checks.Options{Tree: p.Tree, Node: p.Node, Catalog: p.catalog(), TaskLogs: p.taskLogs(), BackupDefaults: backup.DefaultsFile,
-			Processes: processes, ProcessStatus: processStatusPath, Get: get, Run: host.System{}.Run},
+			Sys: os.DirFS("/sys"), Processes: processes, ProcessStatus: processStatusPath, Get: get, Run: host.System{}.Run},
 		Notify: p.notify(), StateDir: p.alertState(), Mailboxes: p.rootMailboxes(), Log: log,
 	}), nil
 }

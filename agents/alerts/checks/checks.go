@@ -32,6 +32,7 @@ type Options struct {
 	Catalog        storage.Catalog
 	TaskLogs       string
 	BackupDefaults string // the path of vzdump.conf
+	Sys            fs.FS  // the kernel's /sys
 
 	// Processes are the names of the agents' processes that publish a status. The first runs these checks.
 	Processes []string
@@ -73,6 +74,7 @@ func All(o Options) []Check {
 		{Name: "backups", Every: time.Minute, IsSlow: true, Look: (&backupCheck{Options: o}).look},
 		{Name: "thin pools", Every: time.Minute, IsSlow: true, Look: o.thinPools},
 		{Name: "ZFS pools", Every: time.Minute, IsSlow: true, Look: o.zfsPools},
+		{Name: "btrfs file systems", Every: time.Minute, IsSlow: true, Look: o.btrfs},
 		{Name: "disks", Every: 6 * time.Hour, Delay: afterBoot, IsSlow: true, Look: o.disks},
 		{Name: "packages", Every: 10 * time.Minute, Delay: afterBoot, IsSlow: true, Look: o.packages},
 	}

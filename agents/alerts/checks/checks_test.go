@@ -52,7 +52,7 @@ func findings(t *testing.T, check string, files map[string]string) (all []string
 			}
 		}
 	}
-	o := Options{Tree: tree, Node: "n1", Processes: []string{"agents", "ha"},
+	o := Options{Tree: tree, Node: "n1", Sys: os.DirFS(tree + "/sys"), Processes: []string{"agents", "ha"},
 		ProcessStatus: func(node, process string) string { return node + "-" + process },
 		Get:           func(_ context.Context, path string) (any, error) { return answers[path], nil },
 		Run:           func(context.Context, host.Command) ([]byte, error) { return []byte(clusterStatus), nil }}
@@ -124,6 +124,12 @@ func TestChecks(t *testing.T) {
 		{"certificates", nil, []string{"certificate-expiring/n1/pve-ssl.pem -1", "certificate-expiring/pve-root-ca.pem 1"}},
 		{"thin pools", nil, []string{"thin-metadata-full/n1/thin/pve/data 81"}},
 		{"ZFS pools", nil, []string{"pool-degraded/n1/tank"}},
+		{"btrfs file systems", nil, nil},
+		{"btrfs file systems", files{
+			"sys/fs/btrfs/good/devinfo/1/missing": "0\n", "sys/fs/btrfs/good/devinfo/1/error_stats": "write_errs 0\nread_errs 1\nflush_errs 0\n",
+			"sys/fs/btrfs/half/devinfo/2/missing": "1\n", "sys/fs/btrfs/unmounted/devinfo/1/missing": "0\n",
+			"sys/fs/btrfs/stale/devinfo/1/missing": "0\n", "sys/fs/btrfs/stale/devinfo/1/error_stats": "write_errs 0\nread_errs 0\nflush_errs 20\n",
+		}, []string{"btrfs-degraded/n1/half", "btrfs-degraded/n1/stale"}},
 		{"disks", nil, []string{"disk-failing/n1//dev/sdb", "disk-failing/n1//dev/sdc?"}},
 		{"packages", nil, []string{"reboot-required/n1", "updates-available/n1"}},
 	} {

@@ -26,6 +26,7 @@ type Condition struct {
 const (
 	AgentFailed         = "agent-failed"
 	BackupOverdue       = "backup-overdue"
+	BtrfsDegraded       = "btrfs-degraded"
 	CephHealth          = "ceph-health"
 	CertificateExpiring = "certificate-expiring"
 	ClockSkew           = "clock-skew"
@@ -65,6 +66,9 @@ var Conditions = map[string]Condition{
 	BackupOverdue: {Severity: Warning, Action: Notify, Unit: "hours", Threshold: 24,
 		Meaning: "A backup job was due that long ago, and its storage has no backup of the guest since. Jobs with a dumpdir or a disabled storage are not checked.",
 		Advice:  "Read the job's last result in /etc/pve/.status/jobs.cfg, and back the guest up with: vzdump {vmid} --storage {storage}"},
+	BtrfsDegraded: {Severity: Error, Action: Notify,
+		Meaning: "A device of a mounted btrfs file system is missing, or writes to it have failed since its error counters were reset.",
+		Advice:  "Find the disk on node {node} with 'btrfs filesystem show {object}', and repair the mirror as in etcpve-install(7)."},
 	CephHealth: {Severity: Warning, Action: List,
 		Meaning: "A health check of Ceph fails, or Ceph does not answer. It is an error unless the health is HEALTH_WARN. Ceph's health has notifications of its own.",
 		Advice:  "Find the cause with: ceph health detail"},

@@ -8,7 +8,7 @@ import (
 // AlertsFile is the path of Alerts.
 const AlertsFile = "alerts.cfg"
 
-const alertConditions = "agent-failed backup-overdue ceph-health certificate-expiring clock-skew cluster-fault disk-failing file-failed file-pending " +
+const alertConditions = "agent-failed backup-overdue btrfs-degraded ceph-health certificate-expiring clock-skew cluster-fault disk-failing file-failed file-pending " +
 	"file-warning git-drift guest-crashed guest-emulated guest-io-error guest-without-file ha-error job-failed link-down no-backup-job node-offline not-checked " +
 	"notification-failed pool-degraded quorum-lost reboot-required replication-failed storage-full storage-inactive task-failed thin-metadata-full updates-available"
 

@@ -35,6 +35,7 @@ const clusterViews: Record<string, string> = {
 
 const nodeViews: Record<string, string> = {
 	"agent-failed": "journal",
+	"btrfs-degraded": "disks",
 	"certificate-expiring": "certificates",
 	"disk-failing": "disks",
 	"link-down": "network",
