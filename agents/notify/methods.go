@@ -6,11 +6,14 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"os/exec"
 	"slices"
 	"strings"
+	"time"
 
 	"etcpve/agents/kit/collection"
 	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/notification"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
@@ -36,6 +39,7 @@ func Table(s Service) []method.Method {
 		{At: "GET " + at + "/endpoints", Text: "List the types of notification target.", Below: "name"},
 		{At: "GET " + at + "/targets", Text: "List all notification targets.", Below: "name", Columns: "name type comment disable origin", Needs: use, Do: s.listTargets},
 		{At: "POST " + at + "/targets/{name}/test", Text: "Send a test notification to a target.", Needs: use, Do: method.Silent(func(ctx context.Context, c *method.Call) error { return s.Test(ctx, c.Values["name"]) })},
+		{At: "GET /etcpve/notified-targets", Text: "List the targets that would be told of a failed backup, without those that lack a recipient or sendmail.", Needs: use, Do: s.listNotified},
 		{At: "GET " + at + "/matcher-fields", Text: "List the metadata fields that notification matchers can match on.", Below: "name", Needs: see, Do: func(context.Context, *method.Call) (any, error) {
 			return []method.Record{{"name": "type"}, {"name": "hostname"}, {"name": "job-id"}}, nil
 		}},
@@ -218,6 +222,30 @@ func (s Service) listTargets(context.Context, *method.Call) (any, error) {
 		all = append(all, r)
 	}
 	return all, err
+}
+
+func (s Service) listNotified(context.Context, *method.Call) (any, error) {
+	targets, err := s.targetsFor(notification.Event{Severity: "error", Time: time.Now(), Fields: map[string]string{"type": "vzdump", "hostname": s.Node}})
+	all := []method.Record{}
+	for _, t := range targets {
+		if s.canDeliver(t) {
+			all = append(all, method.Record{"name": t.id, "type": t.kind})
+		}
+	}
+	return all, err
+}
+
+// canDeliver reports whether a target has what it needs to reach a person, as far as this node can tell
+// without sending. Root's mailbox on the node does not count.
+func (s Service) canDeliver(t target) bool {
+	if t.kind != "sendmail" && t.kind != "smtp" {
+		return true
+	}
+	to, err := s.receivers(t)
+	if err == nil && t.kind == "sendmail" {
+		_, err = exec.LookPath("sendmail")
+	}
+	return err == nil && !slices.Equal(to, []string{"root"})
 }
 
 // values are those that events have: what happens here, and where.

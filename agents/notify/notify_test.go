@@ -13,6 +13,8 @@ import (
 	"net/http/httptest"
 	"net/mail"
 	"net/textproto"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -25,7 +27,45 @@ import (
 	"etcpve/cfs/format/section"
 )
 
-func TestMethodsAreThoseOfProxmoxVE(t *testing.T) { methodtest.Check(t, Table(Service{}), nil) }
+func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
+	methodtest.Check(t, Table(Service{}), map[string]string{"GET /etcpve/notified-targets": "the first steps in the browser need it"})
+}
+
+func TestOnlyTargetsThatCanDeliverCountAsNotified(t *testing.T) {
+	const (
+		withAddress = "user:root@pam:1:0:::root@example.com:\n"
+		phone       = "gotify: phone\n\tserver http://127.0.0.1\n"
+		matcher     = "\nmatcher: errors\n\tmatch-severity error\n\ttarget phone\n"
+	)
+	for name, c := range map[string]struct {
+		users, config string
+		hasSendmail   bool
+		want          string
+	}{
+		"mail to an address":       {withAddress, "", true, "[map[name:mail-to-root type:sendmail]]"},
+		"mail without sendmail":    {withAddress, "", false, "[]"},
+		"mail without an address":  {"", "", true, "[]"},
+		"a target with a matcher":  {"", phone + matcher, false, "[map[name:phone type:gotify]]"},
+		"a target with no matcher": {"", phone, false, "[]"},
+		"a disabled target":        {"", phone + "\tdisable 1\n" + matcher, false, "[]"},
+	} {
+		dir := t.TempDir()
+		t.Setenv("PATH", dir)
+		files := map[string]string{"user.cfg": c.users, file: c.config}
+		if c.hasSendmail {
+			files["sendmail"] = ""
+		}
+		for name, text := range files {
+			if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o700); err != nil {
+				t.Fatal(err)
+			}
+		}
+		got, err := Service{Tree: dir, Node: "n1"}.listNotified(t.Context(), nil)
+		if err != nil || fmt.Sprint(got) != c.want {
+			t.Errorf("%s: got %v, %v; want %s", name, got, err, c.want)
+		}
+	}
+}
 
 // A post office keeps letters.
 type office struct{ letters []string }

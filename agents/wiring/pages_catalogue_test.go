@@ -62,6 +62,7 @@ func (v *visitor) createsContainerFromAName() {
 	v.savesPictures("create-without-templates")
 	v.does("Add a source of templates", "?templates that Proxmox publishes")
 	v.savesPictures("template-source")
+	v.does("location="+v.dir+"/typo", "signers=", "Add", "?typo was not added")
 	if sources := v.read("aplinfo.cfg"); sources != "" {
 		v.Errorf("got the sources %q before one was added", sources)
 	}
@@ -76,6 +77,11 @@ func (v *visitor) downloadsFromTheCatalogue() {
 	v.does("cloud/1: Download", ".", "?import/cloud-1-")
 	v.does("Download", "Container templates", "?A small system")
 	v.savesPictures("templates")
+	v.write("aplinfo.cfg", v.read("aplinfo.cfg")+"/gone\n")
+	v.does("Sources of templates", "/gone: Remove", "?are no longer offered")
+	v.script(`[...document.querySelectorAll("dialog")].at(-1).querySelector("[type=submit]").click()`)
+	v.does("!/gone")
+	v.script(`document.querySelector('dialog[aria-label="Sources of templates"]').close()`)
 	v.does("*.tar.gz: Download", ".", "?vztmpl/box")
 
 	v.run("truncate", "-s", "1M", v.dir+"/own.iso")

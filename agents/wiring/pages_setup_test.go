@@ -51,8 +51,12 @@ func (v *visitor) takesFirstSteps() {
 	v.does("#/guests", "First steps: Add a backup job", "Add", ".", "!Back up all guests every night")
 	v.saved("jobs.cfg", "prune-backups keep-daily=7,keep-weekly=4\n")
 	v.says("Choose how you are told")
-	v.onNode(1, "pveagent pveum user modify root@pam --email root@example.com")
+	v.write("notifications.cfg", "gotify: phone\n\tserver http://127.0.0.1:8080\n\nmatcher: errors\n\tmatch-severity error\n\ttarget phone\n")
 	v.does("!First steps")
+	v.write("jobs.cfg", "vzdump: nightly\n\tall 1\n\tenabled 0\n\tschedule 2099-01-01\n")
+	v.says("Back up all guests every night")
+	v.write("notifications.cfg", "")
+	v.says("Choose how you are told")
 }
 
 // restoresFromALivingNode leaves a backup on n1, moves its guest to n3, and loses n3.
@@ -60,7 +64,8 @@ func (v *visitor) restoresFromALivingNode() {
 	v.onNode(1, "pveagent vzdump 100 --storage local && pveagent qm migrate 100 n3")
 	v.does("#/guest/100/backups", "?local (n1)")
 	v.onNode(3, `pveagent pvesm add dir nas --path `+v.dir+`/nas --shared 1 && pveagent qm create 200 --scsi0 nas:0.01 &&
-		pveagent qm create 201 --scsi0 local:0.01 && pveagent pvesr create-local-job 201-0 n2 && pveagent pvesr run --id 201-0`)
+		pveagent qm create 201 --scsi0 local:0.01 && pveagent pvesr create-local-job 201-0 n2 --schedule 2099-01-01 && pveagent pvesr run --id 201-0 &&
+		pveagent qm set 201 --scsi1 local:0.01 && pveagent qm create 202 --scsi0 nas:0.01 --ide2 local:cloudinit && pveagent qm create 203 --scsi0 local:0.01`)
 	v.lab.Do("kill", "3")
 	v.does("?may have further backups: local (n3)", "?local (n1)")
 	v.savesPictures("backups-of-a-dead-node")
@@ -69,8 +74,20 @@ func (v *visitor) restoresFromALivingNode() {
 
 	v.recoversGuests()
 
-	v.does("#/node/n3", "Remove from the cluster", "proof=n3", "Remove from the cluster")
+	v.does("#/node/n3", "Remove from the cluster", "?until you recover or remove them", "proof=n3", "Remove from the cluster", ".")
 	v.prints(1, "grep -c ring0_addr /etc/pve/corosync.conf", `^2\b`)
+	v.clearsUpAfterARemovedNode()
+}
+
+// clearsUpAfterARemovedNode recovers a VM whose cloud-init drive was on n3, and frees the VMID of another.
+func (v *visitor) clearsUpAfterARemovedNode() {
+	v.does("#/guest/202", "?Node n3 has been removed", "Recover", "From shared storage", "target=n1", "fenced=1", "Recover", ".")
+	v.saved("nodes/n1/qemu-server/202.conf", "local:202/vm-202-cloudinit.qcow2")
+	v.onNode(1, "pveagent qm start 202 && pveagent qm stop 202")
+
+	v.does("#/guest/203", "?Node n3 has been removed", "More", "Remove", "proof=203", "Remove", ".")
+	v.prints(1, "pveagent pvesm trash list", `203`)
+	v.onNode(1, "pveagent qm create 203")
 }
 
 // recoversGuests takes one guest from the dead n3 by its shared disk, and one by its copy.
@@ -85,7 +102,7 @@ func (v *visitor) recoversGuests() {
 	v.does("#/guest/201", "Recover", "From shared storage", "fenced=1", "Recover", "?volumes that only node 'n3' can read")
 	v.does("Cancel", "Recover", "?The copy is")
 	v.savesPictures("recovery")
-	v.does("From the copy on n2", "fenced=1")
+	v.does("From the copy on n2", "?configuration: scsi1 (local:201/", "fenced=1")
 	v.savesPictures("recovery-from-a-copy")
 	v.does("Use this copy", ".")
 	v.saved("nodes/n2/qemu-server/201.conf", "local:201/")

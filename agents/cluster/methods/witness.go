@@ -2,6 +2,8 @@ package methods
 
 import (
 	"context"
+	"errors"
+	"strings"
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
@@ -22,14 +24,18 @@ func (d domain) witness() []method.Method {
 }
 
 func (d domain) addWitness(ctx context.Context, c *method.Call) error {
-	_, err := d.Run.Run(ctx, host.Command{
-		Argv:  []string{"pvecm", "qdevice", "setup", c.Values["address"], "--fingerprint=" + c.Values["fingerprint"]},
-		Stdin: []byte(c.Values["password"] + "\n"),
-	})
-	return err
+	return d.runPvecm(ctx, c.Values["password"]+"\n", "qdevice", "setup", c.Values["address"], "--fingerprint="+c.Values["fingerprint"])
 }
 
 func (d domain) removeWitness(ctx context.Context, _ *method.Call) error {
-	_, err := d.Run.Run(ctx, host.Command{Argv: []string{"pvecm", "qdevice", "remove"}})
+	return d.runPvecm(ctx, "", "qdevice", "remove")
+}
+
+// runPvecm fails with the reason that pvecm gives, without its exit status.
+func (d domain) runPvecm(ctx context.Context, input string, args ...string) error {
+	_, err := d.Run.Run(ctx, host.Command{Argv: append([]string{"pvecm"}, args...), Stdin: []byte(input)})
+	if exit, ok := errors.AsType[*host.ExitError](err); ok && strings.TrimSpace(exit.Stderr) != "" {
+		return errors.New(strings.TrimSpace(exit.Stderr))
+	}
 	return err
 }

@@ -156,6 +156,8 @@ func TestBadSourcesAreNamed(t *testing.T) {
 func TestGoldenMethods(t *testing.T) {
 	methodtest.Check(t, Store{}.Methods(storage.Catalog{}, ""), map[string]string{
 		"POST /etcpve/nodes/{node}/aplinfo-update": "Proxmox VE updates the index only by pveam",
+		"GET /etcpve/template-sources":             "the sources of Proxmox VE are built in",
+		"DELETE /etcpve/template-sources":          "the sources of Proxmox VE are built in",
 		"POST /etcpve/template-sources":            "the sources of Proxmox VE are built in",
 	})
 }

@@ -67,17 +67,21 @@ func (s Store) readIndex(ctx context.Context, one Source) (name string, text []b
 	return name, text, err
 }
 
-func (s Store) update(ctx context.Context, one Source) error {
+// readValidIndex returns a source's index, if it is signed as the source requires and can be parsed.
+func (s Store) readValidIndex(ctx context.Context, one Source) ([]byte, error) {
 	index, text, err := s.readIndex(ctx, one)
+	if err == nil && one.Keyring != "" {
+		err = s.verifyIndex(ctx, one, index, text)
+	}
+	if err == nil {
+		_, err = Parse(string(text), one.At)
+	}
+	return text, err
+}
+
+func (s Store) update(ctx context.Context, one Source) error {
+	text, err := s.readValidIndex(ctx, one)
 	if err != nil {
-		return err
-	}
-	if one.Keyring != "" {
-		if err := s.verifyIndex(ctx, one, index, text); err != nil {
-			return err
-		}
-	}
-	if _, err := Parse(string(text), one.At); err != nil {
 		return err
 	}
 	to := s.kept(one)

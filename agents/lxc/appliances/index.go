@@ -113,6 +113,8 @@ type Source struct {
 	Keyring string // path or https URL of the keys that may sign its index
 }
 
+func (one Source) location() string { return strings.TrimSuffix(one.At+"/"+one.Index, "/") }
+
 // Sources reads the list: a line each, with the file of the keys behind the place.
 func (s Store) Sources() (all []Source, err error) {
 	text, err := treefile.ReadFile(filepath.Join(s.Tree, File))
@@ -158,11 +160,14 @@ func parseSources(text string) (all []Source, err error) {
 	return all, nil
 }
 
-// addSource appends a line to the list, unless the list has that source.
+// addSource appends a line to the list, unless the list has that source. It refuses one whose index cannot be read.
 func (s Store) addSource(ctx context.Context, line string) error {
 	added, err := parseSources(line)
 	if err != nil {
 		return err
+	}
+	if _, err := s.readValidIndex(ctx, added[0]); err != nil {
+		return fmt.Errorf("%s was not added: %w", added[0].location(), err)
 	}
 	return draft.Edit(ctx, filepath.Join(s.Tree, File), 0o640, func(text string) (string, error) {
 		if all, err := parseSources(text); err != nil || slices.Contains(all, added[0]) {
@@ -172,6 +177,20 @@ func (s Store) addSource(ctx context.Context, line string) error {
 			text += "\n"
 		}
 		return text + line + "\n", nil
+	})
+}
+
+// removeSource deletes the lines of the list that have a location.
+func (s Store) removeSource(ctx context.Context, location string) error {
+	return draft.Edit(ctx, filepath.Join(s.Tree, File), 0o640, func(text string) (string, error) {
+		rest := strings.Join(slices.DeleteFunc(slices.Collect(strings.Lines(text)), func(line string) bool {
+			found, _ := parseSources(line) // a line that is no source stays
+			return len(found) == 1 && found[0].location() == strings.TrimRight(location, "/")
+		}), "")
+		if rest == text {
+			return text, fmt.Errorf("%s is not a source of templates", location)
+		}
+		return rest, nil
 	})
 }
 

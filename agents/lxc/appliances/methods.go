@@ -17,6 +17,7 @@ const Fetch = "aplinfo"
 // Methods are what can be asked of a node about templates. Logs is where its tasks have
 // theirs.
 func (s Store) Methods(c storage.Catalog, logs string) []method.Method {
+	location := word().Must().Help("URL or directory that has the templates and their index.")
 	return method.Table(schema.Keys{"storage": schema.Named("pve-storage-id").Must().Help("The storage to download the template to.")}, append(s.images(c, logs),
 		method.Method{At: "GET /nodes/{node}/aplinfo", Text: "List the container templates that are available for download.", OnNode: true, Do: s.show},
 		method.Method{At: "POST /etcpve/nodes/{node}/aplinfo-update", Text: "Update the node's index of container templates from their sources.", OnNode: true,
@@ -24,9 +25,15 @@ func (s Store) Methods(c storage.Catalog, logs string) []method.Method {
 			Do: func(ctx context.Context, _ *method.Call) (any, error) {
 				return nil, s.Update(ctx, func(string, ...any) {})
 			}},
-		method.Method{At: "POST /etcpve/template-sources", Text: "Add a source of container templates to aplinfo.cfg.", For: method.Root,
+		method.Method{At: "GET /etcpve/template-sources", Text: "List the sources of container templates.", For: method.Root, Do: s.showSources},
+		method.Method{At: "DELETE /etcpve/template-sources", Text: "Remove a source of container templates from aplinfo.cfg.", For: method.Root,
+			Keys: schema.Keys{"location": location},
+			Do: method.Silent(func(ctx context.Context, call *method.Call) error {
+				return s.removeSource(ctx, call.Values["location"])
+			})},
+		method.Method{At: "POST /etcpve/template-sources", Text: "Add a source of container templates to aplinfo.cfg, if its index can be read.", For: method.Root,
 			Keys: schema.Keys{
-				"location": word().Must().Help("URL or directory that has the templates and their index."),
+				"location": location,
 				"signers":  word().Help("Path or https URL of the OpenPGP keys that may sign the index. A directory needs none."),
 			},
 			Do: method.Silent(func(ctx context.Context, call *method.Call) error {
@@ -53,6 +60,17 @@ func (s Store) Handlers(c storage.Catalog) map[string]task.Handler {
 	}, Fetch: func(ctx context.Context, r task.Request, log *task.Log) error {
 		return s.Download(ctx, c, r.ID, r.Params["template"], log.Printf)
 	}}
+}
+
+func (s Store) showSources(context.Context, *method.Call) (any, error) {
+	sources, err := s.Sources()
+	list := []method.Record{}
+	for _, one := range sources {
+		r := method.Record{"location": one.location()}
+		r.Put("signers", one.Keyring)
+		list = append(list, r)
+	}
+	return list, err
 }
 
 func (s Store) show(context.Context, *method.Call) (any, error) {

@@ -101,6 +101,7 @@ func TestThereIsNoSourceUntilOneIsAdded(t *testing.T) {
 	tree.Serve(s.Methods(storage.Catalog{}, "")).WantInPerson([][3]string{
 		{add + "http://127.0.0.1", `null,"message":"aplinfo.cfg:1: a URL must be followed by the keyring`, ""},
 		{add + "/a%0A/b", `null,"message":"Parameter verification failed`, ""},
+		{add + dir + "/typo", `null,"message":"` + dir + "/typo was not added: ", ""},
 		{add + dir, `null}`, denied},
 		{add + dir, `null}`, ""},
 		{"GET /nodes/n1/aplinfo", `[]}`, ""},
@@ -108,6 +109,20 @@ func TestThereIsNoSourceUntilOneIsAdded(t *testing.T) {
 		{"GET /nodes/n1/aplinfo", `[{"architecture":`, ""},
 	})
 	if got, want := tree.Read(File), "# our own\n"+dir+"\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestSourcesAreListedAndRemoved(t *testing.T) {
+	tree := resttest.NewTree(t)
+	tree.Put(File, "# our own\n/mirorr/\n/mirror/aplinfo.dat /keys.gpg # signed\n")
+	const at, denied = " /etcpve/template-sources", `null,"message":"Permission check failed`
+	tree.Serve(Store{Tree: tree.Dir}.Methods(storage.Catalog{}, "")).WantInPerson([][3]string{
+		{"GET" + at, `[{"location":"/mirorr"},{"location":"/mirror/aplinfo.dat","signers":"/keys.gpg"}]}`, denied},
+		{"DELETE" + at + "?location=/mirorr", `null}`, denied},
+		{"DELETE" + at + "?location=/mirorr", `null,"message":"/mirorr is not a source`, ""},
+	})
+	if got, want := tree.Read(File), "# our own\n/mirror/aplinfo.dat /keys.gpg # signed\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

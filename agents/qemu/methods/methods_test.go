@@ -34,6 +34,7 @@ import (
 
 func TestGoldenMethods(t *testing.T) {
 	methodtest.Check(t, Table(guests.Domain{}, ""), map[string]string{
+		"DELETE /etcpve/nodes/{node}/qemu/{vmid}":        "the browser cannot delete a file",
 		"POST /etcpve/nodes/{node}/qemu/{vmid}/recover":  "the browser cannot move a file",
 		"POST /etcpve/nodes/{node}/qemu/{vmid}/renumber": "a guest can change its VMID",
 		"POST /nodes/{node}/qemu: use":                   "a key of our own",

@@ -16,6 +16,7 @@ import (
 	"etcpve/agents/kit/collection"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/replication"
+	"etcpve/agents/replication/drives"
 	"etcpve/agents/replication/remote"
 	"etcpve/agents/replication/wanted"
 	"etcpve/cfs/format/definitions"
@@ -321,7 +322,7 @@ func (d domain) scheduleNow(_ context.Context, c *method.Call) (any, error) {
 // copies lists each node that has volumes of a replicated guest, or is to get them.
 func (d domain) copies(_ context.Context, c *method.Call) (any, error) {
 	guests, err := d.Guests()
-	all := []method.Record{}
+	v, all := view.Dir(d.Tree), []method.Record{}
 	for _, g := range guests {
 		if !c.Can(fmt.Sprint("/vms/", g.VMID), "VM.Audit") || c.Has("guest") && c.Values["guest"] != fmt.Sprint(g.VMID) {
 			continue
@@ -333,10 +334,25 @@ func (d domain) copies(_ context.Context, c *method.Call) (any, error) {
 		}
 		slices.Sort(nodes)
 		for _, node := range slices.Compact(nodes) {
-			all = append(all, describeCopy(g, node, node == live))
+			r := describeCopy(g, node, node == live)
+			if own := g.Record.Copies[node]; node != live && own.IsComplete() {
+				setText(r, "lacks", strings.Join(removedByTakeover(v, g.Guest, own), ", "))
+			}
+			all = append(all, r)
 		}
 	}
 	return all, err
+}
+
+// removedByTakeover returns what the activation of a copy would take out of the guest's configuration.
+func removedByTakeover(v *view.View, g layout.Guest, own replica.Copy) []string {
+	c, _, e1 := v.Guest(g)
+	storages, e2 := v.Storages()
+	if e1 != nil || e2 != nil { // then the copy cannot be activated either
+		return nil
+	}
+	own.Disks = drives.FollowEdits(c, own.Disks)
+	return drives.UseCopy(c, own, storages)
 }
 
 func describeCopy(g wanted.Guest, node string, live bool) method.Record {

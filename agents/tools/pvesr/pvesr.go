@@ -196,6 +196,7 @@ func printCopies(c *cli.Call, answer any) error {
 		fmt.Fprintf(w, "%v\t%v\t%v\t%s\t%s\t%s\t%s\n", r["guest"], r["node"], r["state"], cmp.Or(text(r, "job"), "-"), timeText(number(r, "time")), ageText(r), usable)
 		for _, note := range [][2]string{
 			{"takeover", ""}, {"removed", "removed at the takeover: "}, {"omitted", "not in the copy on " + text(r, "node") + ": "},
+			{"lacks", "a takeover on " + text(r, "node") + " would remove from the configuration: "},
 			{"fault", "the copy on " + text(r, "node") + " cannot be used: "},
 			{"stranded", "only on " + text(r, "node") + ", and attached again when the guest returns there: "},
 			{"kept", "kept on " + text(r, "node") + " until you delete it: "},

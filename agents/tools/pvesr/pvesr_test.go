@@ -85,6 +85,10 @@ func TestCommandsEditTheFile(t *testing.T) {
 	}
 	expect("status", "1 the copy of 1970-01-02T00:00:00Z is older than max-age")
 	expect("copies", "s no |")
+	if err := os.WriteFile(filepath.Join(n.Tree, "nodes/n1/qemu-server/100.conf"), []byte("scsi1: local:100/vm-100-disk-1.raw\n"), 0o640); err != nil {
+		t.Fatal(err)
+	}
+	expect("copies", "a takeover on n2 would remove from the configuration: scsi1 (local:100/vm-100-disk-1.raw) |")
 	expect("states 100", "Node State Time Disks n2 19700102-000000 1970-01-0")
 	expect("restore 100 19700102-000000 200", "node 'n1' has no complete copy of guest 100")
 	if _, err := replica.Update(t.Context(), n.Tree, 100, func(r *replica.Record) error { r.Node = "n3"; return nil }); err != nil {

@@ -52,7 +52,7 @@ const powers: Power[] = [
 ];
 
 /** The names of guests, as many as a question can hold. */
-const namesOf = (guests: Resource[]) => guests.slice(0, 20).map(nameOf).join(", ") + (guests.length > 20 ? ` … (${guests.length})` : "");
+export const namesOf = (guests: Resource[]) => guests.slice(0, 20).map(nameOf).join(", ") + (guests.length > 20 ? ` … (${guests.length})` : "");
 
 /** Does something to each of many guests, and shows a result for each. */
 const forEach = (title: string, guests: Resource[], act: (g: Resource) => Promise<unknown>) =>
@@ -265,6 +265,17 @@ async function destroy(g: Resource) {
 	});
 }
 
+/** Frees the VMID of a guest whose node has been removed from the cluster. */
+const discard = (g: Resource) =>
+	sure({
+		to: nameOf(g),
+		name: t("remove"),
+		text: t("sureDiscard", nameOf(g), g.node),
+		proof: String(g.vmid),
+		call: ["DELETE", `/etcpve${guestPath(g)}`],
+		done: () => go("guests"),
+	});
+
 /** The volumes that go with a guest, and the backup that it could come back from. */
 function Losses({ of: g }: { of: Resource }) {
 	const config = useLoad<Typed>(`${guestPath(g)}/config`).data ?? {};
@@ -326,7 +337,7 @@ export function otherOffers(g: Resource, hasSnapshots = true): Offers {
 		!!g.lock && isRoot() && offer("unlock", "", unlock),
 		offer("renumber", "VM.Allocate", renumber, isUp(g)),
 		offer("toTemplate", "VM.Allocate", makeTemplate, isUp(g) || !!g.template),
-		offer("remove", "VM.Allocate", destroy, isUp(g)),
+		g.stranded ? may("VM.Allocate", g) && { name: t("remove"), act: () => discard(g) } : offer("remove", "VM.Allocate", destroy, isUp(g)),
 	];
 }
 

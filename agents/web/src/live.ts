@@ -37,9 +37,10 @@ export function setAddresses(known: typeof addresses) {
 }
 
 function publish() {
-	const offline = new Set(listed.filter((r) => r.type === "node" && r.status !== "online").map((r) => r.node));
+	const isOnline = new Map(listed.filter((r) => r.type === "node").map((n) => [n.node, n.status === "online"]));
 	const resources = listed.map((r) => {
-		if (offline.has(r.node)) return { ...r, unreachable: true, uptime: 0, status: r.type === "node" ? r.status : "unknown" };
+		const stranded = isGuest(r) && !isOnline.has(r.node);
+		if (stranded || isOnline.get(r.node) === false) return { ...r, unreachable: true, stranded, uptime: 0, status: r.type === "node" ? r.status : "unknown" };
 		const [own, known] = [observed.get(r.vmid), addresses.get(r.vmid)];
 		return own || known ? { ...r, ...known, ...own?.fields } : r;
 	});

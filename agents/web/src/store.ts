@@ -32,8 +32,10 @@ export type Resource = {
 	/** A guest's IP and MAC addresses, once they are asked for. */
 	ips?: string;
 	macs?: string;
-	/** Its node is offline. */
+	/** Its node is offline, or no longer a member of the cluster. */
 	unreachable?: boolean;
+	/** Its node is no longer a member. */
+	stranded?: boolean;
 	/** The user's privileges on it, known once it is open. */
 	privileges?: string[];
 };

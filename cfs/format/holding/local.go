@@ -22,6 +22,11 @@ func IsBound(c *guest.Config, storages *section.Document) bool {
 
 // HasLocalVolumes reports whether a guest has volumes on a storage that is not shared.
 func HasLocalVolumes(c *guest.Config, storages *section.Document) bool {
+	return len(LocalVolumes(c, storages)) > 0
+}
+
+// LocalVolumes returns the volumes of a guest and its snapshots on storages that are not shared, sorted.
+func LocalVolumes(c *guest.Config, storages *section.Document) (local []string) {
 	for _, s := range append(slices.Collect(maps.Values(c.Snapshots)), c.Main, c.Pending) {
 		ids := []string{s.Get("vmstate")}
 		for _, key := range s.Series("unused") {
@@ -32,11 +37,10 @@ func HasLocalVolumes(c *guest.Config, storages *section.Document) bool {
 				ids = append(ids, v.Volume)
 			}
 		}
-		if slices.ContainsFunc(ids, func(id string) bool { return IsLocal(id, storages) }) {
-			return true
-		}
+		local = append(local, slices.DeleteFunc(ids, func(id string) bool { return !IsLocal(id, storages) })...)
 	}
-	return false
+	slices.Sort(local)
+	return slices.Compact(local)
 }
 
 // IsLocal reports whether a volume is only on the node that has it.

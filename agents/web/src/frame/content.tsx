@@ -67,7 +67,7 @@ function Opened({ kind, route, view: wanted, listed }: Props & { listed: Resourc
 			<kind.head of={of} />
 			{view && (
 				<Views title={nameOf(of)} route={route} groups={[{ names: views.map((v) => v.name) }]} current={view.name}>
-					{of.unreachable && !view.anywhere ? <p class="nothing">{t("onOfflineNode", of.node)}</p> : <view.show of={of} />}
+					{of.unreachable && !view.anywhere ? <p class="nothing">{t(of.stranded ? "onRemovedNode" : "onOfflineNode", of.node)}</p> : <view.show of={of} />}
 				</Views>
 			)}
 		</>

@@ -45,6 +45,7 @@ export async function run(text: string, verb: "POST" | "PUT" | "DELETE", path: s
 		begun(text, await ask(verb, path, values));
 	} catch (e) {
 		tell({ text: `${text}: ${explain(e)}`, bad: true });
+		settle(); // a part may have been done
 	}
 }
 

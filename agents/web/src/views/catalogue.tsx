@@ -5,22 +5,23 @@ import { at } from "../api";
 import { actionColumn, Buttons, type Offers } from "../parts/actions";
 import { choice } from "../parts/choices";
 import { Filter } from "../parts/controls";
-import { Dialog, show } from "../parts/dialog";
+import { Dialog, show, showPanel } from "../parts/dialog";
 import { openForm, type Typed } from "../parts/form";
 import { once, useLoad } from "../parts/load";
 import { type Column, Table } from "../parts/table";
-import { run } from "../parts/task";
+import { run, sure } from "../parts/task";
 import { isRoot, may } from "../rights";
-import type { Resource } from "../store";
-import { t } from "../texts";
+import { onlineNodes, type Resource } from "../store";
+import { labelOf, t } from "../texts";
 import { type VolumeProps, VolumeSetting } from "./device-fields";
 
 /** The form for a source begins with these. Neither server is contacted before the form is sent. */
 const proxmox = { location: "http://download.proxmox.com/images", signers: "https://enterprise.proxmox.com/debian/proxmox-archive-keyring-trixie.gpg" };
 
-const updateIndex = (node: string) => run(t("updateTemplates"), "POST", at`/etcpve/nodes/${node}/aplinfo-update`);
+/** The sources are those of the cluster, but each node keeps its own index. */
+const updateIndexes = () => Promise.all(onlineNodes().map((node) => run(`${node}: ${t("updateTemplates")}`, "POST", at`/etcpve/nodes/${node}/aplinfo-update`)));
 
-const addSource = (node: string) =>
+const addSource = () =>
 	openForm({
 		title: t("addTemplateSource"),
 		method: "POST /etcpve/template-sources",
@@ -30,12 +31,27 @@ const addSource = (node: string) =>
 		begin: proxmox,
 		brief: true,
 		verb: t("add"),
-		done: () => updateIndex(node),
+		done: updateIndexes,
 	});
 
-const sourceOffers = (node: string): Offers => [
-	isRoot() && { name: t("addTemplateSource"), act: () => addSource(node) },
-	may("Sys.Modify") && { name: t("updateTemplates"), act: () => updateIndex(node) },
+const removeSource = (location: string) =>
+	sure({ to: location, name: t("remove"), text: t("sureRemoveSource", location), mild: true, call: ["DELETE", "/etcpve/template-sources", { location }] });
+
+function Sources() {
+	const { data, failure } = useLoad<Typed[]>("/etcpve/template-sources");
+	const idOf = (source: Typed) => source.location ?? "";
+	const columns: Column<Typed>[] = [
+		{ head: t("location"), cell: idOf },
+		{ head: labelOf("signers"), cell: (source) => source.signers, room: 1 },
+		actionColumn(idOf, (source) => [{ name: t("remove"), act: () => removeSource(idOf(source)) }]),
+	];
+	return <Table label={t("templateSources")} rows={data} failure={failure} columns={columns} id={idOf} />;
+}
+
+const sourceOffers = (): Offers => [
+	isRoot() && { name: t("addTemplateSource"), act: addSource },
+	isRoot() && { name: t("templateSources"), act: () => showPanel(t("templateSources"), <Sources />) },
+	may("Sys.Modify") && { name: t("updateTemplates"), act: updateIndexes },
 ];
 
 const listPath = (node: string, content: string) => (content === "vztmpl" ? at`/nodes/${node}/aplinfo` : "/etcpve/cloud-images");
@@ -48,7 +64,7 @@ export function SystemSetting(props: VolumeProps) {
 	const published = data?.flatMap(({ name, headline, comment }) => (name ? choice(name, t("isDownloaded", headline ?? comment ?? name)) : []));
 	return (
 		<VolumeSetting {...props} last={published} uploads>
-			{content === "vztmpl" && published?.length === 0 && <Buttons of={sourceOffers(node)} />}
+			{content === "vztmpl" && published?.length === 0 && <Buttons of={sourceOffers()} />}
 		</VolumeSetting>
 	);
 }
@@ -77,7 +93,7 @@ function Catalogue({ of: s, content, close }: { of: Resource; content: string; c
 			<div class="stack">
 				<div class="bar">
 					<Filter value={words} set={setWords} />
-					<span class="buttons">{isTemplates && <Buttons of={sourceOffers(s.node)} />}</span>
+					<span class="buttons">{isTemplates && <Buttons of={sourceOffers()} />}</span>
 				</div>
 				<Table
 					label={title}

@@ -99,9 +99,8 @@ export function VolumeSetting({ node, content, first = [], last = [], help = "",
 	const volumes = useVolumes(node, content).volumes?.filter((v) => !/\.ov[af]$/.test(v.volid));
 	const storage = useStore((s) => s.resources)?.find((s) => s.type === "storage" && s.node === node && s.content?.includes(content));
 	const isEmpty = volumes?.length === 0 && last.length === 0;
-	const field = (
-		<Setting {...setting} rule={{}} choices={[...first, ...(volumes ?? []).map(volumeChoice), ...last]} help={help || (isEmpty ? t("noMedium") : "")} />
-	);
+	const advice = t(may("Datastore.AllocateTemplate") ? "noMedium" : "askForMedium");
+	const field = <Setting {...setting} rule={{}} choices={[...first, ...(volumes ?? []).map(volumeChoice), ...last]} help={help || (isEmpty ? advice : "")} />;
 	if (!uploads) return field;
 	return (
 		<div class="field">

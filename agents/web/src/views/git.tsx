@@ -1,8 +1,8 @@
 // The git repository that the cluster follows, and where repository, files and machines differ.
 
-import { ask } from "../api";
+import { ask, Refusal } from "../api";
 import type { Offers } from "../parts/actions";
-import { Failure } from "../parts/dialog";
+import { confirm, Failure } from "../parts/dialog";
 import { Facts } from "../parts/facts";
 import { type Editor, openForm, Part, Setting, Settings, type Typed } from "../parts/form";
 import { useLoad } from "../parts/load";
@@ -11,7 +11,7 @@ import { type Row, Section } from "../parts/register";
 import { State } from "../parts/state";
 import { Complaints, type Fact, subjectOf } from "../parts/status";
 import { type Column, Table } from "../parts/table";
-import { sure } from "../parts/task";
+import { begun, sure } from "../parts/task";
 import { isRoot } from "../rights";
 import { go, link } from "../router";
 import { snapshot } from "../store";
@@ -77,18 +77,29 @@ async function editSettings() {
 	});
 }
 
-const applyPlan = (url: string) => sure({ to: url, name: t("applyPlan"), text: t("sureApplyPlan"), call: ["PUT", "/etcpve/gitops", { delete: "mode" }] });
+const factsOf = (drift: Drift | undefined, key: string) => drift?.git?.filter((f) => f.key === key).map((f) => f.value) ?? [];
+
+/** The commit whose plan the view shows. There is none after a failure. */
+const plannedCommit = (drift?: Drift) => (factsOf(drift, "error").length > 0 ? undefined : factsOf(drift, "head")[0]);
+
+function applyPlan(url: string, commit = "") {
+	const act = async () => {
+		if (plannedCommit(await ask<Drift>("GET", "/etcpve/drift")) !== commit) throw new Refusal(409, t("planHasChanged"));
+		begun(t("applyPlan"), await ask("PUT", "/etcpve/gitops", { delete: "mode" }));
+	};
+	confirm({ title: `${url}: ${t("applyPlan")}`, text: t("sureApplyPlan", commit.slice(0, 12)), verb: t("applyPlan"), act });
+}
 
 const stopFollowing = (url: string) =>
 	sure({ to: url, name: t("stopFollowing"), text: t("sureStopFollowing"), mild: true, call: ["DELETE", "/etcpve/gitops"] });
 
-function useOffers(isFollowing: boolean): Offers {
+function useOffers(drift?: Drift): Offers {
 	const settings = useLoad<Typed>(isRoot() ? "/etcpve/gitops" : "").data;
 	if (!settings) return [];
 	const url = settings.url ?? t("repository");
-	if (!settings.url && !isFollowing) return [{ name: t("followRepository"), main: true, act: editSettings }];
+	if (!settings.url && !drift?.git) return [{ name: t("followRepository"), main: true, act: editSettings }];
 	return [
-		settings.mode === "plan" && { name: t("applyPlan"), main: true, act: () => applyPlan(url) },
+		settings.mode === "plan" && { name: t("applyPlan"), main: true, off: !plannedCommit(drift), act: () => applyPlan(url, plannedCommit(drift)) },
 		{ name: t("settings"), act: editSettings },
 		{ name: t("stopFollowing"), act: () => stopFollowing(url) },
 	];
@@ -96,8 +107,8 @@ function useOffers(isFollowing: boolean): Offers {
 
 export function Git() {
 	const { data, failure } = useLoad<Drift>("/etcpve/drift", {}, 10);
-	const all = (key: string) => data?.git?.filter((f) => f.key === key).map((f) => f.value) ?? [];
-	const offers = useOffers(!!data?.git);
+	const all = (key: string) => factsOf(data, key);
+	const offers = useOffers(data);
 	const [commit, head] = ["commit", "head"].map((key) => all(key)[0]);
 	return (
 		<>

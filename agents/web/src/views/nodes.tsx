@@ -2,6 +2,7 @@
 
 import { ask, at } from "../api";
 import { creations } from "../creations";
+import { namesOf } from "../guest";
 import { bytes, percent, span } from "../numbers";
 import { Buttons, MenuButton, type Offer } from "../parts/actions";
 import { Description } from "../parts/description";
@@ -124,25 +125,39 @@ export function powerOffer(n: Resource, name: Text): Offer {
 	};
 }
 
+/** Asks with all that stays behind: guests, replication jobs, and a witness that a last node would depend on. */
+async function removeNode({ node }: Resource) {
+	const [jobs, witness] = await Promise.all([ask<Row[]>("GET", "/cluster/replication"), ask<Row>("GET", "/cluster/config/qdevice")]);
+	const resources = snapshot().resources ?? [];
+	const guests = resources.filter((g) => isGuest(g) && g.node === node);
+	const jobIDs = jobs.filter((job) => job.target === node).map((job) => job.id);
+	const leavesOneNode = resources.filter((r) => r.type === "node").length === 2;
+	const sentences = [
+		t("sureRemoveNode", node),
+		guests.length > 0 && t("guestsStayBehind", namesOf(guests)),
+		jobIDs.length > 0 && t("jobsStayBehind", jobIDs.join(", ")),
+		leavesOneNode && !!witness["QNetd host"] && t("loneNodeWithWitness"),
+	];
+	sure({
+		to: node,
+		name: t("removeNode"),
+		text: sentences.filter(Boolean).join(" "),
+		proof: node,
+		call: ["DELETE", at`/cluster/config/nodes/${node}`],
+		done: () => go("nodes"),
+	});
+}
+
 export function NodeHead({ of: n }: { of: Resource }) {
 	const path = at`/nodes/${n.node}`;
 	const wake = { name: t("wake"), act: async () => tell({ text: `${t("wake")}: ${await ask("POST", `${path}/wakeonlan`)}` }) };
 	const versions = () =>
 		showPanel(n.node, <Register name="packages" at={`${path}/apt/versions`} seconds={once} id="Package" columns={["Package", "OldVersion", "Title"]} />);
 	const audits = may("Sys.Audit", n);
-	const remove = () =>
-		sure({
-			to: n.node,
-			name: t("removeNode"),
-			text: t("sureRemoveNode", n.node),
-			proof: n.node,
-			call: ["DELETE", at`/cluster/config/nodes/${n.node}`],
-			done: () => go("nodes"),
-		});
 	return (
 		<Heading of={n}>
 			{may("Sys.PowerMgmt", n) && <Buttons of={n.unreachable ? [wake] : [powerOffer(n, "reboot"), powerOffer(n, "shutdown")]} />}
-			{n.unreachable && isRoot() && <Buttons of={[{ name: t("removeNode"), act: remove }]} />}
+			{n.unreachable && isRoot() && <Buttons of={[{ name: t("removeNode"), act: () => removeNode(n) }]} />}
 			{!n.unreachable && (
 				<MenuButton
 					name={t("more")}

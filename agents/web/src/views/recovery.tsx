@@ -32,7 +32,12 @@ export function activateCopy(copy: Row) {
 		labels: { force: t("useDamagedCopy") },
 		...(g?.unreachable && fencing(g.node)),
 		fields: g?.unreachable ? ["fenced"] : [],
-		extra: () => <p>{copy.in_sync ? t("copyIsInSync", textOf(copy.node)) : t("copyLosesChanges", textOf(copy.node), span(Math.max(1, Number(copy.age))))}</p>,
+		extra: () => (
+			<>
+				<p>{copy.in_sync ? t("copyIsInSync", textOf(copy.node)) : t("copyLosesChanges", textOf(copy.node), span(Math.max(1, Number(copy.age))))}</p>
+				{!!copy.lacks && <p class="alert warn">{t("copyLacks", textOf(copy.lacks))}</p>}
+			</>
+		),
 		verb: t("activateCopy"),
 		bad: true,
 	});
@@ -45,6 +50,7 @@ const moveFile = (g: Resource) =>
 		of: g,
 		...fencing(g.node),
 		fields: ["target", "fenced"],
+		extra: () => <p>{t("startsAfterRecovery")}</p>,
 		choices: { target: onlineNodes().map((node) => choice(node)) },
 		begin: { target: onlineNodes()[0] ?? "" },
 		verb: t("recover"),

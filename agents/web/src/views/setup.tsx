@@ -44,9 +44,8 @@ function useSteps(node: string): Step[] {
 	const resources = useStore((s) => s.resources) ?? [];
 	const bridges = useLoad<unknown[]>(at`/nodes/${node}/network`, { type: "any_bridge" }).data;
 	const images = [useVolumes(node, "iso"), useVolumes(node, "vztmpl"), useVolumes(node, "import")];
-	const jobs = useLoad<unknown[]>("/cluster/backup").data;
-	const targets = useLoad<{ origin?: string }[]>("/cluster/notifications/targets").data;
-	const root = useLoad<{ email?: string }>("/access/users/root@pam").data;
+	const jobs = useLoad<{ enabled?: number }[]>("/cluster/backup").data;
+	const notified = useLoad<unknown[]>("/etcpve/notified-targets").data;
 	const storage = resources.find((s) => s.type === "storage" && s.node === node && /iso|vztmpl|import/.test(s.content ?? ""));
 	return [
 		{
@@ -70,11 +69,11 @@ function useSteps(node: string): Step[] {
 				: [{ name: t("storages"), act: () => go("storages") }],
 		},
 		{ name: "firstGuest", help: "setupGuest", isDone: resources.some(isGuest), offers: creations(node) },
-		{ name: "backups", help: "setupBackups", isDone: !!jobs?.length, offers: [{ name: t("addBackupJob"), act: addJob }] },
+		{ name: "backups", help: "setupBackups", isDone: !!jobs?.some((job) => job.enabled !== 0), offers: [{ name: t("addBackupJob"), act: addJob }] },
 		{
 			name: "notifications",
 			help: "setupNotifications",
-			isDone: !!root?.email || !!targets?.some((target) => target.origin !== "builtin"),
+			isDone: !!notified?.length,
 			offers: [{ name: t("addTarget"), act: () => go("notifications") }],
 		},
 	];

@@ -5,7 +5,7 @@ import { useLoad } from "../parts/load";
 import { subjectOf } from "../parts/status";
 import { link } from "../router";
 import type { Resource } from "../store";
-import { t, valueName } from "../texts";
+import { type Text, t, valueName } from "../texts";
 
 type Problem = {
 	id: string;
@@ -46,6 +46,19 @@ const nodeViews: Record<string, string> = {
 	"thin-metadata-full": "disks",
 	"updates-available": "updates",
 };
+
+/** Conditions whose advice names a command for what the linked view does. */
+const ownAdvice: Record<string, Text> = {
+	"no-backup-job": "adviceBackupJob",
+	"replication-failed": "adviceReplication",
+	"task-failed": "adviceTasks",
+	"updates-available": "adviceUpdates",
+};
+
+function adviceOf(p?: Problem) {
+	const own = p && ownAdvice[p.condition];
+	return own ? t(own) : p?.advice;
+}
 
 function placeOf({ condition, node, vmid, storage, object }: Problem, resources: Resource[]): string {
 	const ofCluster = clusterViews[condition];
@@ -90,7 +103,7 @@ function Group({ problems, resources }: { problems: Problem[]; resources: Resour
 					<p key={p.id}>
 						<a href={placeOf(p, resources)}>{p.text}</a>
 						{p.silenced && ` (${t("silenced")})`}
-						{p.advice !== problems[i + 1]?.advice && <span class="quiet"> {p.advice}</span>}
+						{adviceOf(p) !== adviceOf(problems[i + 1]) && <span class="quiet"> {adviceOf(p)}</span>}
 					</p>
 				))}
 				{problems.length > limit && <span class="quiet">{t("andMore", problems.length - limit)}</span>}

@@ -32,6 +32,7 @@ export function Witness({ nodes }: { nodes: number }) {
 		<Section name="witness" offers={isRoot() ? offers : []}>
 			<Failure of={failure} />
 			{address && <Facts of={{ [t("address")]: address }} />}
+			{address && nodes === 1 && <p class="alert warn">{t("loneNodeWithWitness")}</p>}
 			{isMissing && <p class={nodes === 2 ? "alert warn" : "quiet"}>{t(nodes === 2 ? "twoNodes" : "evenNodes")}</p>}
 		</Section>
 	);
