@@ -161,7 +161,6 @@ func (l *link) call(ctx context.Context, kind uint8, body []byte) ([]byte, error
 }
 
 // redial keeps a stream to the peer open and lets use work on it until ctx ends.
-// That of the messages also looks for the way back to the preferred address.
 func (l *link) redial(ctx context.Context, messages bool, use func(context.Context, *tls.Conn) error) {
 	for wait := redialFirst; ctx.Err() == nil; {
 		began, turn := time.Now(), l.way.begin(ctx)
@@ -195,10 +194,12 @@ func (l *link) stream(ctx context.Context, messages bool, use func(context.Conte
 	if before := l.way.use(address); before != "" && before != address {
 		l.peers.log.Warn("node is now reached over another link", "node", l.to, "address", address, "before", before)
 	}
-	if messages && address != addresses[0] {
+	// Each stream looks for the way back by itself: the preferred address may have answered only
+	// one of the two, or may have changed during the dial.
+	if current, _ := l.peers.directory.Addresses(l.to); len(current) > 1 && address != current[0] {
 		probing, stop := context.WithCancel(ctx)
 		defer stop()
-		l.peers.running.Go(func() { l.comeBack(probing) })
+		l.peers.running.Go(func() { l.comeBack(probing, address) })
 	}
 	err = l.converse(ctx, conn, use)
 	if messages {

@@ -174,9 +174,9 @@ func impatient(_, _ string, raw syscall.RawConn) error {
 	return errors.Join(err, failed)
 }
 
-// comeBack looks, while the streams to a peer go another way, whether the preferred
-// address answers again.
-func (l *link) comeBack(ctx context.Context) {
+// comeBack has the streams to a peer dialled again when its preferred address answers.
+// inUse is the address that one of them has instead.
+func (l *link) comeBack(ctx context.Context, inUse string) {
 	tick := time.NewTicker(returnEvery)
 	defer tick.Stop()
 	for answered := 0; answered < returnAfter; {
@@ -186,7 +186,7 @@ func (l *link) comeBack(ctx context.Context) {
 		case <-tick.C:
 		}
 		addresses, _ := l.peers.directory.Addresses(l.to)
-		if len(addresses) < 2 || addresses[0] == l.way.address() {
+		if len(addresses) < 2 || addresses[0] == inUse {
 			return
 		}
 		conn, _, err := l.peers.dial(ctx, l.to, addresses[:1])
