@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -28,6 +30,7 @@ const (
 
 func TestInstallations(t *testing.T) {
 	long.Test(t, "iso")
+	needRoot(t)
 	cluster := lab.Up(t, 1, "NET=10.0.2")
 	seen := map[string]bool{}
 	wantUnique := func(t *testing.T, node shell) {
@@ -47,7 +50,7 @@ func TestInstallations(t *testing.T) {
 // installAtTheConsole puts a mirror on a machine with a BIOS, joins a cluster, and then boots each disk alone.
 func installAtTheConsole(t *testing.T, cluster *lab.Lab, wantUnique func(*testing.T, shell)) {
 	a, b := blankDisk(t, "16G"), blankDisk(t, "16400M")
-	m := powerOn(t, clusterNetwork(t, cluster), cdrom(buildISO(t)), drive(foreignDisk(t), "virtio-blk"), drive(a, "virtio-blk"), drive(b, "virtio-blk"))
+	m := powerOn(t, clusterNetwork(t, cluster), cdrom(quickISO(t)), drive(foreignDisk(t), "virtio-blk"), drive(a, "virtio-blk"), drive(b, "virtio-blk"))
 	m.passMenus(t, 1)
 	m.answer(t, "Keyboard [en-us]: ", "de")
 	m.expect(t, "vda 0.1 GiB (has ext4 photos)", "vdb 16.0 GiB")
@@ -80,14 +83,39 @@ func installAtTheConsole(t *testing.T, cluster *lab.Lab, wantUnique func(*testin
 	node.must(t, "echo kept >/root/note; sync")
 	m.cutPower()
 
-	bootAlone := func(t *testing.T, disk string, firmware []string) {
-		m := powerOn(t, dhcpNetwork(), firmware, drive(disk+",snapshot=on", "virtio-blk"))
-		m.passMenus(t, 1)
-		m.login(t, ssh.Password(password)).want(t, "echo written >>/root/note; sync; cat /root/note; btrfs filesystem show /; ls /etc/pve/nodes; agetty --show-issue",
-			"kept\nwritten", "MISSING", "n1", "a disk of the btrfs mirror was missing")
+	t.Run("first disk with UEFI", func(t *testing.T) { bootDegraded(t, "kept", drive(a+",snapshot=on", "virtio-blk"), secureBoot(t)) })
+	t.Run("second disk with BIOS", func(t *testing.T) { replaceDisk(t, b) })
+}
+
+const showProblems = "pvesh get /etcpve/problems --output-format json"
+
+// bootDegraded boots from one disk of the mirror, whose /root/note has a text.
+func bootDegraded(t *testing.T, note string, hardware ...[]string) (*machine, shell) {
+	m := powerOn(t, dhcpNetwork(), hardware...)
+	m.passMenus(t, 1)
+	node := m.login(t, ssh.Password(password))
+	m.expect(t, "a disk of the btrfs mirror was missing", "n2 login:")
+	node.want(t, "echo written >>/root/note; sync; cat /root/note; btrfs filesystem show /; ls /etc/pve/nodes", note+"\nwritten", "MISSING", "n1")
+	node.await(t, showProblems, "btrfs-degraded", "on node n2 is missing")
+	return m, node
+}
+
+// replaceDisk boots the second disk alone, and adds a new one with the commands of the manual.
+// Then the second fails while the node runs, and the new one must have everything.
+func replaceDisk(t *testing.T, second string) {
+	page, err := os.ReadFile("../../man/etcpve-install.7")
+	if err != nil {
+		t.Fatal(err)
 	}
-	t.Run("first disk with UEFI", func(t *testing.T) { bootAlone(t, a, secureBoot(t)) })
-	t.Run("second disk with BIOS", func(t *testing.T) { bootAlone(t, b, nil) })
+	commands := regexp.MustCompile(`(?s)sfdisk --dump.*?\netcpve-boot-loader\n`).Find(page)
+	fresh := blankDisk(t, "16G")
+	m, node := bootDegraded(t, "kept", drive(second, "virtio-blk,bootindex=0"), drive(fresh, "virtio-blk"))
+	node.must(t, strings.NewReplacer("/dev/sd", "/dev/vd", " ID ", " 1 ").Replace(string(commands)))
+	node.await(t, "problems=$("+showProblems+"); [[ $problems != *btrfs-degraded* ]]")
+	node.must(t, "echo 1 >/sys/block/vda/device/../remove; echo later >>/root/note; sync")
+	node.await(t, showProblems, "Device 2 of the btrfs file system", "has failed writes")
+	m.cutPower()
+	bootDegraded(t, "kept\nwritten\nlater", drive(fresh, "virtio-blk"))
 }
 
 // checkNode logs in to the API, and starts a VM with a disk on the storage and a card on the bridge.
@@ -95,7 +123,7 @@ func checkNode(t *testing.T, node shell, storage string) {
 	t.Helper()
 	transport := &http.Transport{DialContext: node.client.DialContext, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}
 	client := http.Client{Timeout: slowly.Timeout, Transport: transport}
-	response, err := client.PostForm("https://10.0.2.15:8006/api2/json/access/ticket", url.Values{"username": {"root@pam"}, "password": {password}})
+	response, err := client.PostForm("https://"+webAddress+"/api2/json/access/ticket", url.Values{"username": {"root@pam"}, "password": {password}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,7 +131,7 @@ func checkNode(t *testing.T, node shell, storage string) {
 	if response.StatusCode != http.StatusOK {
 		t.Errorf("root's login to the API: %s", response.Status)
 	}
-	node.want(t, "test ! -e /var/lib/etcpve-install; cat /proc/cmdline /etc/pve/local/interfaces", kernelOptions, "bridge-ports enp0s9")
+	node.want(t, "test ! -e /var/lib/etcpve-install; cat /proc/cmdline /etc/pve/local/interfaces", quickOptions, "bridge-ports enp0s9")
 	node.want(t, "qm create 115 --memory 16 --kvm 0 --cpu qemu64 --freeze 1 --vga none --virtio0 "+storage+":1 --net0 virtio,bridge=vmbr0; "+
 		"qm start 115; ip link show tap115i0; qm stop 115", "master vmbr0")
 }
@@ -141,7 +169,7 @@ disk-list = ["nvme0n1"]
 func installUnattended(t *testing.T, wantUnique func(*testing.T, shell)) {
 	key := newKey(t)
 	good := fmt.Sprintf(dhcpAnswer, hashedPassword, strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key.PublicKey()))))
-	iso := buildISO(t, "ANSWER="+writeFile(t, "answer.toml", good))
+	iso := quickISO(t, "ANSWER="+writeFile(t, "answer.toml", good))
 	target, other := blankDisk(t, "16G"), blankDisk(t, "16G")
 	m := powerOn(t, dhcpNetwork(), secureBoot(t), []string{"-device", "qemu-xhci"}, drive(iso, "usb-storage,bootindex=0"),
 		drive(answerDisk(t, strings.Replace(good, "ext4", "zfs", 1)), "virtio-blk"), drive(other, "virtio-blk"), drive(foreignDisk(t), "virtio-blk"),
@@ -173,7 +201,7 @@ func installUnattended(t *testing.T, wantUnique func(*testing.T, shell)) {
 	// apt installs the boot loader again when its version differs from the recorded one.
 	node.want(t, "echo older >/boot/grub/etcpve-versions; apt-get remove -y nano", "Installing for x86_64-efi")
 	identity := node.must(t, "cat /etc/machine-id")
-	node.must(t, "systemd-run --on-active=1 systemctl reboot")
+	node.must(t, "systemd-run --on-active=5 systemctl reboot")
 
 	m.expect(t, "Boot the installed system")
 	m.press(t, "i")

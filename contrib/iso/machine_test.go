@@ -24,10 +24,15 @@ import (
 	"etcpve/fixtures/loopback"
 )
 
-// kernelOptions make an emulated machine bearable; fixtures/emulated/testdata/boot explains them.
-// Compiling the profiles of AppArmor would double the time of a first boot.
-const kernelOptions = "console=ttyS0,115200 tsc_early_khz=8000000 tsc=reliable clocksource=tsc no_timer_check " +
-	"cryptomgr.notests norandmaps mitigations=off init_on_alloc=0 systemd.ssh_auto=no lsm=landlock,yama,apparmor systemd.mask=apparmor.service"
+const (
+	// emulationOptions make an emulated machine bearable; fixtures/emulated/testdata/boot explains them.
+	emulationOptions = "console=ttyS0,115200 tsc_early_khz=8000000 tsc=reliable clocksource=tsc no_timer_check " +
+		"cryptomgr.notests norandmaps mitigations=off init_on_alloc=0 systemd.ssh_auto=no lsm=landlock,yama,apparmor"
+	// Compiling the profiles of AppArmor would double the time of a first boot.
+	quickOptions = emulationOptions + " systemd.mask=apparmor.service"
+
+	webAddress = "10.0.2.15:8006"
+)
 
 var slowly = await.Poller{Timeout: 30 * time.Minute, Interval: time.Second}
 
@@ -42,18 +47,27 @@ func run(t *testing.T, argv ...string) string {
 
 func tail(text string) string { return text[max(0, len(text)-4000):] }
 
-// buildISO does what "make iso" does after "make build". The settings are variables such as ANSWER=FILE.
-func buildISO(t *testing.T, settings ...string) string {
+func needRoot(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("building the ISO needs root")
 	}
-	dir := t.TempDir()
-	run(t, "../setup", "iso")
-	run(t, "go", "build", "-o", dir+"/", "./etcpve-install")
-	run(t, "env", "COMPRESS=none", "../deb/build", dir+"/etcpve.deb")
-	env := append([]string{"env", "QUICK=1", "KERNEL_OPTIONS=" + kernelOptions}, settings...)
-	run(t, append(env, "./build", dir+"/etcpve.iso", dir+"/etcpve.deb", dir+"/etcpve-install")...)
-	return dir + "/etcpve.iso"
+}
+
+// runMake makes a target with the programs that "make build" has left in bin.
+func runMake(t *testing.T, target string, variables ...string) {
+	t.Helper()
+	run(t, slices.Concat([]string{"env"}, variables, []string{"make", "-C", "../..", "--old-file=build", target})...)
+}
+
+// buildISO runs "make iso" with variables such as ANSWER=FILE.
+func buildISO(t *testing.T, variables ...string) string {
+	iso := filepath.Join(t.TempDir(), "etcpve.iso")
+	runMake(t, "iso", append(variables, "ISO="+iso)...)
+	return iso
+}
+
+func quickISO(t *testing.T, variables ...string) string {
+	return buildISO(t, append(variables, "QUICK=1", "KERNEL_OPTIONS="+quickOptions)...)
 }
 
 func writeFile(t *testing.T, name, text string) string {
@@ -135,12 +149,14 @@ type network struct {
 	dialSSH func() (net.Conn, error)
 }
 
-// dhcpNetwork has a DHCP server, and no way out.
-func dhcpNetwork() network {
-	forwarded := netip.AddrPortFrom(loopback.Address(1), 10022).String()
+// forwarded returns an address of the test at which QEMU may listen.
+func forwarded(port uint16) string { return netip.AddrPortFrom(loopback.Address(1), port).String() }
+
+// dhcpNetwork has a DHCP server, and no way out. The options are further ones for QEMU's user network.
+func dhcpNetwork(options ...string) network {
 	return network{
-		netdev:  "user,restrict=on,ipv6=off,hostname=leased,hostfwd=tcp:" + forwarded + "-10.0.2.15:22",
-		dialSSH: func() (net.Conn, error) { return net.Dial("tcp", forwarded) },
+		netdev:  strings.Join(append([]string{"user,restrict=on,ipv6=off,hostname=leased,hostfwd=tcp:" + forwarded(10022) + "-10.0.2.15:22"}, options...), ","),
+		dialSSH: func() (net.Conn, error) { return net.Dial("tcp", forwarded(10022)) },
 	}
 }
 
@@ -174,8 +190,8 @@ type machine struct {
 
 func powerOn(t *testing.T, lan network, hardware ...[]string) *machine {
 	board := strings.Fields("qemu-system-x86_64 -machine q35,graphics=off -accel tcg,tb-size=1024 -cpu Nehalem -smp 1 -m 2G -nodefaults " +
-		"-display none -serial stdio -device virtio-rng -device virtio-net,netdev=lan,addr=9,romfile= -netdev " + lan.netdev + ",id=lan")
-	argv := slices.Concat(lan.enter, board, slices.Concat(hardware...))
+		"-display none -serial stdio -device virtio-rng -device virtio-net,netdev=lan,addr=9,romfile=")
+	argv := slices.Concat(lan.enter, board, []string{"-netdev", lan.netdev + ",id=lan"}, slices.Concat(hardware...))
 	m := &machine{network: lan, screen: filepath.Join(t.TempDir(), "console")}
 	screen, err := os.Create(m.screen)
 	if err != nil {
@@ -253,7 +269,7 @@ type shell struct{ client *ssh.Client }
 // login waits until the console shows the node's address and its first boot is complete.
 func (m *machine) login(t *testing.T, auth ssh.AuthMethod) shell {
 	t.Helper()
-	m.expect(t, "Open https://10.0.2.15:8006/")
+	m.expect(t, "Open https://"+webAddress+"/")
 	var s shell
 	slowly.Until(t, "SSH", func() error {
 		conn, err := m.dialSSH()
@@ -272,28 +288,50 @@ func (m *machine) login(t *testing.T, auth ssh.AuthMethod) shell {
 	return s
 }
 
-func (s shell) must(t *testing.T, script string) string {
-	t.Helper()
+func (s shell) run(script string) (string, error) {
 	session, err := s.client.NewSession()
 	if err != nil {
-		t.Fatal(err)
+		return "", err
 	}
 	defer session.Close()
 	defer time.AfterFunc(slowly.Timeout, func() { s.client.Close() }).Stop()
 	out, err := session.CombinedOutput("set -e -o pipefail; " + script)
 	if err != nil {
-		t.Fatalf("%s: %v\n%s", script, err, tail(string(out)))
+		return "", fmt.Errorf("%s: %w\n%s", script, err, tail(string(out)))
 	}
-	return string(out)
+	return string(out), nil
+}
+
+func (s shell) must(t *testing.T, script string) string {
+	t.Helper()
+	out, err := s.run(script)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
+}
+
+// check runs a script, and returns an error unless its output has all the parts.
+func (s shell) check(script string, parts []string) error {
+	out, err := s.run(script)
+	for _, part := range parts {
+		if err == nil && !strings.Contains(out, part) {
+			return fmt.Errorf("%s: want %q, got:\n%s", script, part, out)
+		}
+	}
+	return err
 }
 
 // want runs a script whose output must have all the parts.
 func (s shell) want(t *testing.T, script string, parts ...string) {
 	t.Helper()
-	out := s.must(t, script)
-	for _, part := range parts {
-		if !strings.Contains(out, part) {
-			t.Errorf("%s: want %q, got:\n%s", script, part, out)
-		}
+	if err := s.check(script, parts); err != nil {
+		t.Error(err)
 	}
+}
+
+// await repeats a script until its output has all the parts.
+func (s shell) await(t *testing.T, script string, parts ...string) {
+	t.Helper()
+	await.Poller{Interval: 5 * time.Second}.Until(t, "the node", func() error { return s.check(script, parts) })
 }
