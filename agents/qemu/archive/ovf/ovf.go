@@ -1,8 +1,8 @@
 // Package ovf parses the OVF manifest of an exported VM into settings, disks and NICs.
 //
-// It ignores XML namespaces, in which exporters differ. It resolves no entities, opens no referenced
-// file, and accepts only files beside the manifest. What it leaves out or changes, it reports as
-// a warning.
+// The parser ignores XML namespaces, in which exporters differ. It resolves no entities and opens no
+// referenced file. Disk files must be in the manifest's directory. Each device or setting that is left
+// out or changed gets a warning.
 package ovf
 
 import (
