@@ -19,6 +19,7 @@ import (
 
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/fixtures/await"
 )
 
 // lamp is an agent whose machine is a map: key → text of the file.
@@ -271,6 +272,42 @@ func TestPlanThatNeverEmptiesIsAnError(t *testing.T) {
 	eventually(t, "the error", func() bool {
 		return slices.Equal(Read(o.Tree, "power/1").Errors, []string{"1: steps remain after 5 attempts: light x!, light x!!"})
 	})
+}
+
+// stepwiseLamp gets one letter closer to its file in each round. Its seventh step waits for release.
+type stepwiseLamp struct {
+	*lamp
+	release chan struct{}
+}
+
+func (a stepwiseLamp) Plan(desired, observed string) []light {
+	if desired == observed {
+		return nil
+	}
+	return []light{{desired[:len(observed)+1]}}
+}
+
+func (a stepwiseLamp) Apply(ctx context.Context, key string, action light) error {
+	if len(action.text) == 7 {
+		<-a.release
+	}
+	return a.lamp.Apply(ctx, key, action)
+}
+
+func TestPlanThatKeepsAdvancingIsPending(t *testing.T) {
+	l, o := newLamp(newTree(t, "power", ".status"))
+	write(t, o.Tree, "power/1", "abcdefghijklmnop")
+	a := stepwiseLamp{l, make(chan struct{})}
+	release := sync.OnceFunc(func() { close(a.release) })
+	defer release()
+	start(t, a, o)
+	status := func() string {
+		text, _ := os.ReadFile(filepath.Join(o.Tree, ".status/power/1")) // it is missing at first
+		return string(text)
+	}
+	await.Contains(t, "the status after five rounds", status, "state: pending\n", "pending: agent: next: light abcdef\n")
+	release()
+	await.Contains(t, "the status at the end", status, "state: applied\n")
 }
 
 // slowLamp lights only when it is released.

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,6 +19,9 @@ import (
 // brings to light, such as a device that appears only after a reboot, the next
 // can act on, but a plan that never empties is an agent's error.
 const maxRounds = 5
+
+// backlogPause is the time between the runs of a key that keeps getting new steps.
+const backlogPause = 100 * time.Millisecond
 
 // A runner does one run of one key for an agent.
 type runner[D, O any, A Action] struct {
@@ -41,7 +45,7 @@ func (r *runner[D, O, A]) run(ctx context.Context, key string, w *watcher) (agai
 	defer unlock()
 	status := &runStatus{published: r.status, key: key}
 	defer status.end() // also after a panic
-	desired, observed, err := r.settle(ctx, key, w, status)
+	desired, observed, backlog, err := r.settle(ctx, key, w, status)
 	status.end()
 	if ctx.Err() != nil {
 		return 0, ctx.Err()
@@ -54,6 +58,10 @@ func (r *runner[D, O, A]) run(ctx context.Context, key string, w *watcher) (agai
 	if lost != nil {
 		status.fail(lost, func() Report { return r.subject(key, desired) })
 		return 0, cmp.Or(err, lost)
+	}
+	if len(backlog) > 0 {
+		report.Pending = append(report.Pending, Pending{"agent", "next: " + strings.Join(backlog, ", ")})
+		report.Again = backlogPause
 	}
 	r.status.publish(key, report, err)
 	return report.Again, err
@@ -70,16 +78,25 @@ func (r *runner[D, O, A]) subject(key string, desired D) Report {
 	return report
 }
 
-// settle plans and applies until the plan is empty.
-func (r *runner[D, O, A]) settle(ctx context.Context, key string, w *watcher, status *runStatus) (desired D, observed O, err error) {
+// settle plans and applies until the plan is empty. If the last round leaves only steps that were
+// not tried yet, as a long queue of jobs does, they are the backlog for the next run.
+func (r *runner[D, O, A]) settle(ctx context.Context, key string, w *watcher, status *runStatus) (desired D, observed O, backlog []string, err error) {
+	tried := map[string]bool{}
 	for round := 0; ; round++ {
 		var plan []A
 		desired, observed, plan, err = r.plan(ctx, key, w, status)
 		if err != nil || len(plan) == 0 {
-			return desired, observed, err
+			return desired, observed, nil, err
 		}
+		steps := texts(plan)
 		if round == r.rounds {
-			return desired, observed, fmt.Errorf("%s: steps remain after %d attempts: %s", key, r.rounds, strings.Join(texts(plan), ", "))
+			if !slices.ContainsFunc(steps, func(step string) bool { return tried[step] }) {
+				return desired, observed, steps, nil
+			}
+			return desired, observed, nil, fmt.Errorf("%s: steps remain after %d attempts: %s", key, r.rounds, strings.Join(steps, ", "))
+		}
+		for _, step := range steps {
+			tried[step] = true
 		}
 		if r.early {
 			progressOf(ctx).onOverdue(nil) // this report says more
@@ -92,7 +109,7 @@ func (r *runner[D, O, A]) settle(ctx context.Context, key string, w *watcher, st
 			if o, e := r.observe(ctx, key, desired); e == nil {
 				observed = o
 			}
-			return desired, observed, err
+			return desired, observed, nil, err
 		}
 	}
 }
