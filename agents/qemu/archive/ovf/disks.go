@@ -9,13 +9,12 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	"etcpve/agents/qemu/machine/config"
 )
 
 // buses are the controllers that disks hang on, by resource type.
 var buses = map[string]string{"5": "ide", "6": "scsi", "20": "sata"}
-
-// ports is how many drives a VM can have on each bus.
-var ports = map[string]int{"ide": 4, "sata": 6, "scsi": 31, "virtio": 16}
 
 // A slot is where the manifest attaches a disk. The bus is "" for an unknown controller.
 type slot struct{ bus, port string }
@@ -128,13 +127,16 @@ func (m *Machine) UseExistingFiles(exists func(file string) bool) {
 func (m *Machine) attach(slots []slot) error {
 	taken := map[string]bool{}
 	take := func(bus string, from int) string {
-		for port := from; port < ports[bus]; port++ {
-			if address := bus + strconv.Itoa(port); !taken[address] {
+		for port := from; ; port++ {
+			address := bus + strconv.Itoa(port)
+			if _, _, exists := config.DriveBus(address); !exists {
+				return ""
+			}
+			if !taken[address] {
 				taken[address] = true
 				return address
 			}
 		}
-		return ""
 	}
 	for i, s := range slots {
 		if port, err := strconv.Atoi(s.port); err == nil && port >= 0 {
