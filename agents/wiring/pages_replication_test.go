@@ -71,6 +71,7 @@ func (v *visitor) replicatesToOtherCluster() {
 	v.usesPattern("write", 1, 7512, 4)
 	v.does("#/replication/otherClusters", "Other clusters: Add", "name=dr", "host=10.77.0.3", "token-id=site1@pve!copy", "secret=4-5-6-7", "fingerprint="+fingerprint, "Add", ".")
 	v.does("Jobs to other clusters: Add", "vmid=7512", "remote=dr", "schedule=2099-01-01", "target-vmid=7612", "Add", ".", "?never", "7512: Run now", ".", "!never")
+	v.until(`all('[aria-label="Guests replicated between clusters"] .state.busy').length === 0`)
 	v.usesPattern("read", 3, 7612, 4)
 	other.does("#/replication/otherClusters", "?7612 copied", "?standby", "7612: Test start", "newid=7712", "Test start", ".", "#/guest/7712", "Stop", "Stop", ".")
 	v.usesPattern("read", 3, 7712, 4)

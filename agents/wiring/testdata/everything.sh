@@ -17,8 +17,9 @@ pvesh create /cluster/mapping/dir --id media --map node=n1,path=/run/etcpve
 pvesh create /cluster/mapping/pci --id gpu --map node=n1,path=0000:77:00.0,id=1234:5678
 pvesh create /cluster/mapping/usb --id stick --map node=n1,id=1234:5678
 pvesh create /cluster/qemu/custom-cpu-models --cputype old --reported-model kvm64
-pvesh create /etcpve/profiles/vm --id small --cores 1
-pvesh create /etcpve/profiles/ct --id small --cores 1
+# A name that explorer.js tries in text fields, so that a guest can use them.
+pvesh create /etcpve/profiles/vm --id probe --cores 1
+pvesh create /etcpve/profiles/ct --id probe --cores 1
 cat >nodes/n1/qemu-server/112.conf <<END
 #Notes about **this** VM
 name: devices
@@ -103,6 +104,40 @@ printf 'local: 110-0\n\ttarget n2\n\tschedule 2099-01-01\n\tdisable 1\n' >replic
 pvesh set /etcpve/replication/remotes/dr --target-endpoint 'host=127.0.0.1,port=1,apitoken=PVEAPIToken=site1@pve!copy=secret'
 pvesh create /etcpve/replication/jobs --vmid 110 --remote dr --schedule 2099-01-01 --disable 1
 
+for store in near far; do
+	pvesh create /storage --type datastore --storage $store --path /run/etcpve/stores/$store --encryption-key autogen >/dev/null
+done
+cat >>jobs.cfg <<END
+
+cluster-backup: config
+	schedule 2099-01-01
+	storage near
+
+pull: away
+	schedule 2099-01-01
+	storage far
+	from near
+
+verify: check
+	schedule 2099-01-01
+	storage far
+
+prune: thin
+	schedule 2099-01-01
+	storage far
+	prune-backups keep-weekly=8
+
+snapshot: often
+	schedule 2099-01-01
+	vmid 114
+END
+printf '\nsilence: work\n\tnode n1\n\tuntil 2099-01-01 18:00\n\nheartbeat: outside\n\turl http://127.0.0.1:1/ping\n' >>alerts.cfg
+# The first change of a built-in rule copies all its keys into the file.
+for rule in $(pvesh get /etcpve/alerts/rules --output-format json | jq -r '.[].id'); do
+	pvesh set "/etcpve/alerts/rules/$rule" --comment changed
+done
+printf '\npolicy: gpu\n\ttag gpu\n\ton-drain shutdown\n' >>maintenance.cfg
+
 pvesh create /access/groups --groupid ops --comment operators
 pvesh create /access/roles --roleid Looker --privs VM.Audit
 pvesh create /access/users/admin@pve/token/robot >/dev/null
@@ -130,6 +165,7 @@ pvesh create /cluster/sdn/fabrics/node/mesh --node_id n1 --protocol openfabric -
 printf 'netbox: box\n\turl http://127.0.0.1:1/api\n\ttoken secret\n' >>sdn/ipams.cfg
 printf 'powerdns: names\n\turl http://127.0.0.1:1/api\n\tkey secret\n' >>sdn/dns.cfg
 
+printf '\niface eth0 inet manual\n' >>/etc/network/interfaces
 pvesh create /nodes/n1/network --iface eth7 --type eth
 pvesh create /nodes/n1/network --iface bond0 --type bond --slaves eth7 --bond_mode active-backup
 pvesh create /nodes/n1/network --iface vlan5 --type vlan --vlan-raw-device vmbr0 --vlan-id 5
