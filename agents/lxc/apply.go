@@ -112,7 +112,7 @@ func (a *Agent) shutdown(ctx context.Context, vmid uint32, action Action) error 
 			return err
 		}
 	}
-	listens := earsOf(r.Init)
+	listens := earsBetweenForks(ctx, func() ears { return earsOf(r.Init) })
 	signal, err := haltSignal(r, listens)
 	if err != nil {
 		return err

@@ -2,15 +2,18 @@ package lxc
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"os"
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/wait"
 	"etcpve/agents/lxc/record"
 )
 
@@ -51,9 +54,34 @@ func earsOf(p host.Process) ears {
 // Real-time signals begin at 34 for programs that use glibc.
 const sigRTMin, sigRTMax = 34, 64
 
-// haltSignal is what a container's first process switches off for: what the configuration
-// says; SIGRTMIN+3 if that is blocked, which is how systemd listens to signals; else
-// SIGPWR. One that does not catch that gets SIGTERM, which ends most programs.
+// blocksAll reports whether the process blocks signals without choosing among them. Shells and
+// systemd do that for the moment in which they start a child. A small init that passes signals on
+// to its child may do it all the time.
+func (e ears) blocksAll() bool {
+	const realTime = ^signals(1<<(sigRTMin-1) - 1)
+	return e.blocked&realTime == realTime
+}
+
+// How long a process may take to start a child, and how often it is looked at meanwhile.
+const (
+	forkWait = time.Second
+	forkPoll = 2 * time.Millisecond
+)
+
+// earsBetweenForks returns what look shows of a process when it is not just starting a child.
+func earsBetweenForks(ctx context.Context, look func() ears) ears {
+	ctx, cancel := context.WithTimeout(ctx, forkWait)
+	defer cancel()
+	for {
+		if e := look(); !e.blocksAll() || wait.Sleep(ctx, forkPoll) != nil {
+			return e
+		}
+	}
+}
+
+// haltSignal returns the signal that makes a container's first process switch off: the one in the
+// configuration; SIGRTMIN+3 if the process has chosen to block it, which is how systemd listens to
+// signals; else SIGPWR. A process that does not catch SIGPWR gets SIGTERM, which ends most programs.
 func haltSignal(r record.Record, listens ears) (syscall.Signal, error) {
 	for _, raw := range r.Section().Raw {
 		if raw.Key == "lxc.signal.halt" {
@@ -61,9 +89,9 @@ func haltSignal(r record.Record, listens ears) (syscall.Signal, error) {
 		}
 	}
 	switch {
-	case listens.blocked.has(sigRTMin + 3):
+	case listens.blocked.has(sigRTMin+3) && !listens.blocksAll():
 		return sigRTMin + 3, nil
-	case !listens.caught.has(syscall.SIGPWR) && listens.caught.has(syscall.SIGTERM):
+	case !listens.caught.has(syscall.SIGPWR) && (listens.caught.has(syscall.SIGTERM) || listens.blocksAll()):
 		return syscall.SIGTERM, nil
 	}
 	return syscall.SIGPWR, nil
