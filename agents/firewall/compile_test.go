@@ -285,8 +285,8 @@ func TestManagementAndLocalNetworkKeepTheirLastMeaning(t *testing.T) {
 		"192.0.2.200:81": firewall.Accept, "192.0.2.201:81": firewall.Drop, "192.168.0.9:80": firewall.Accept, "192.0.2.9:80": firewall.Drop,
 	} {
 		peer := netip.MustParseAddrPort(from)
-		p := firewall.Packet{FrameType: "IPv4", In: "eth0", Protocol: "tcp", State: "NEW", Flags: "SYN", SourceType: "UNICAST", DestType: "UNICAST", LinkType: "unicast",
-			Source: peer.Addr(), Dest: netip.MustParseAddr("192.168.0.1"), SourcePort: 40000, DestPort: int(peer.Port())}
+		p := firewall.OpeningPacket()
+		p.In, p.Source, p.Dest, p.SourcePort, p.DestPort = "eth0", peer.Addr(), netip.MustParseAddr("192.168.0.1"), 40000, int(peer.Port())
 		if got := rules.Send(p, firewall.IPv4, "filter", "INPUT", nil); got != want {
 			t.Errorf("%s to port %d: %s, want %s", peer.Addr(), peer.Port(), got, want)
 		}

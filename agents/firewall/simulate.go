@@ -29,6 +29,14 @@ type Packet struct {
 	marked bool
 }
 
+// OpeningPacket returns the packet that opens a TCP connection over IPv4, without addresses and ports.
+func OpeningPacket() Packet {
+	return Packet{
+		FrameType: "IPv4", Protocol: "tcp", SourceType: "UNICAST", DestType: "UNICAST", LinkType: "unicast",
+		State: "NEW", Flags: "SYN", SourcePort: NoPort, DestPort: NoPort,
+	}
+}
+
 // A Verdict is what becomes of a packet.
 type Verdict string
 

@@ -30,8 +30,8 @@ func TestNoRuleCutsTheNodesOffFromEachOther(t *testing.T) {
 		"10.8.0.2:8006": firewall.Accept, "10.5.0.9:8006": firewall.Drop, "10.8.0.2:22": firewall.Drop,
 	} {
 		peer := netip.MustParseAddrPort(to)
-		in := firewall.Packet{FrameType: "IPv4", In: "eth0", Protocol: "tcp", State: "NEW", Flags: "SYN", SourceType: "UNICAST", DestType: "UNICAST", LinkType: "unicast",
-			Source: peer.Addr(), Dest: netip.MustParseAddr("10.8.0.1"), SourcePort: 40000, DestPort: int(peer.Port())}
+		in := firewall.OpeningPacket()
+		in.In, in.Source, in.Dest, in.SourcePort, in.DestPort = "eth0", peer.Addr(), netip.MustParseAddr("10.8.0.1"), 40000, int(peer.Port())
 		out := in
 		out.In, out.Out, out.Source, out.Dest = "", "eth0", in.Dest, in.Source
 		for chain, p := range map[string]firewall.Packet{"INPUT": in, "OUTPUT": out} {
@@ -50,8 +50,8 @@ func TestNoRuleKeepsANodeOfTheLocalNetworkFromJoining(t *testing.T) {
 		"10.7.0.33:5405": firewall.Accept, "10.7.0.33:5406": firewall.Drop, "10.7.0.66:5405": firewall.Drop, "192.0.2.1:5405": firewall.Drop,
 	} {
 		peer := netip.MustParseAddrPort(from)
-		p := firewall.Packet{FrameType: "IPv4", In: "eth0", Protocol: "tcp", State: "NEW", Flags: "SYN", SourceType: "UNICAST", DestType: "UNICAST", LinkType: "unicast",
-			Source: peer.Addr(), Dest: netip.MustParseAddr("10.7.0.1"), SourcePort: 40000, DestPort: int(peer.Port())}
+		p := firewall.OpeningPacket()
+		p.In, p.Source, p.Dest, p.SourcePort, p.DestPort = "eth0", peer.Addr(), netip.MustParseAddr("10.7.0.1"), 40000, int(peer.Port())
 		if got := rules.Send(p, firewall.IPv4, "filter", "INPUT", nil); got != want {
 			t.Errorf("%s to port %d: %s, want %s", peer.Addr(), peer.Port(), got, want)
 		}

@@ -140,10 +140,8 @@ var anyAddress = map[bool]netip.Addr{
 }
 
 func packetOf(c *cli.Call, from, to trace.Zone, n firewall.Node) (p firewall.Packet, err error) {
-	p = firewall.Packet{
-		FrameType: "IPv4", Protocol: first(c.Value("protocol"), "tcp"), SourceType: "UNICAST", DestType: "UNICAST",
-		LinkType: "unicast", State: "NEW", Flags: "SYN", SourcePort: firewall.NoPort, DestPort: firewall.NoPort,
-	}
+	p = firewall.OpeningPacket()
+	p.Protocol = first(c.Value("protocol"), p.Protocol)
 	if p.Source, err = addressOf(c.Value("source"), from, n); err != nil {
 		return p, err
 	}
