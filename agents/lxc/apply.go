@@ -112,7 +112,7 @@ func (a *Agent) shutdown(ctx context.Context, vmid uint32, action Action) error 
 			return err
 		}
 	}
-	listens := earsBetweenForks(ctx, func() ears { return earsOf(r.Init) })
+	listens := usualEars(ctx, func() ears { return earsOf(r.Init) })
 	signal, err := haltSignal(r, listens)
 	if err != nil {
 		return err

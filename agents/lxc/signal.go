@@ -54,26 +54,26 @@ func earsOf(p host.Process) ears {
 // Real-time signals begin at 34 for programs that use glibc.
 const sigRTMin, sigRTMax = 34, 64
 
-// blocksAll reports whether the process blocks signals without choosing among them. Shells and
-// systemd do that for the moment in which they start a child. A small init that passes signals on
-// to its child may do it all the time.
+// blocksAll reports whether the process blocks signals without choosing among them. Many programs do
+// that for a moment: BusyBox's shell in its handler of SIGCHLD, systemd when it starts a child.
+// A small init that passes signals on to its child may do it all the time.
 func (e ears) blocksAll() bool {
 	const realTime = ^signals(1<<(sigRTMin-1) - 1)
 	return e.blocked&realTime == realTime
 }
 
-// How long a process may take to start a child, and how often it is looked at meanwhile.
+// How long such a moment may last, and how often the process is looked at meanwhile.
 const (
-	forkWait = time.Second
-	forkPoll = 2 * time.Millisecond
+	unblockWait = time.Second
+	unblockPoll = 2 * time.Millisecond
 )
 
-// earsBetweenForks returns what look shows of a process when it is not just starting a child.
-func earsBetweenForks(ctx context.Context, look func() ears) ears {
-	ctx, cancel := context.WithTimeout(ctx, forkWait)
+// usualEars returns what look shows of a process outside the moments in which it blocks all signals.
+func usualEars(ctx context.Context, look func() ears) ears {
+	ctx, cancel := context.WithTimeout(ctx, unblockWait)
 	defer cancel()
 	for {
-		if e := look(); !e.blocksAll() || wait.Sleep(ctx, forkPoll) != nil {
+		if e := look(); !e.blocksAll() || wait.Sleep(ctx, unblockPoll) != nil {
 			return e
 		}
 	}

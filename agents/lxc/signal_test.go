@@ -16,25 +16,25 @@ func TestNamesOfSignals(t *testing.T) {
 	}
 }
 
-// TestHaltSignalOfAProcessThatStartsAChild has the masks in the form of /proc/PID/status.
-func TestHaltSignalOfAProcessThatStartsAChild(t *testing.T) {
+// TestHaltSignalOfAProcessThatBlocksAllSignals has the masks in the form of /proc/PID/status.
+func TestHaltSignalOfAProcessThatBlocksAllSignals(t *testing.T) {
 	const all = 0xfffffffe7ffbfeff
 	shell, systemd := ears{caught: 0x14002}, ears{caught: 0x4ec, blocked: 0x7fe3c0fe28014a03}
 	for name, c := range map[string]struct {
-		usual   ears
-		forking int // for how many looks it blocks all signals
-		want    syscall.Signal
+		usual    ears
+		blocking int // for how many looks it blocks all signals
+		want     syscall.Signal
 	}{
-		"a shell":                        {shell, 0, syscall.SIGTERM},
-		"a shell that starts a child":    {shell, 3, syscall.SIGTERM},
-		"a shell whose child hangs":      {shell, 1 << 20, syscall.SIGTERM},
-		"systemd":                        {systemd, 0, sigRTMin + 3},
-		"systemd that starts a child":    {systemd, 3, sigRTMin + 3},
-		"an init that always blocks all": {ears{blocked: all}, 0, syscall.SIGTERM},
+		"a shell":                         {shell, 0, syscall.SIGTERM},
+		"a shell in a handler":            {shell, 3, syscall.SIGTERM},
+		"a shell that stays in a handler": {shell, 1 << 20, syscall.SIGTERM},
+		"systemd":                         {systemd, 0, sigRTMin + 3},
+		"systemd that starts a child":     {systemd, 3, sigRTMin + 3},
+		"an init that always blocks all":  {ears{blocked: all}, 0, syscall.SIGTERM},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			listens := earsBetweenForks(t.Context(), func() ears {
-				if c.forking--; c.forking >= 0 {
+			listens := usualEars(t.Context(), func() ears {
+				if c.blocking--; c.blocking >= 0 {
 					return ears{caught: c.usual.caught, blocked: all}
 				}
 				return c.usual
