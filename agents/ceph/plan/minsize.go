@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"etcpve/agents/ceph/client"
 	"etcpve/agents/ceph/state"
 	"etcpve/cfs/format/cephcluster"
 )
@@ -66,6 +67,15 @@ func (p *planner) hasReplicasFor(pool state.Pool, minSize int) bool {
 		p.wait("min_size %d waits, because it could stop the I/O of pool %s: %v", minSize, pool.Name, err)
 	}
 	return err == nil
+}
+
+// noteWaitingMinSize returns the commands that keep the min_size of a new size until the pool has the
+// replicas for it. It is recorded as the value that the pool has without a line 'min_size'.
+func noteWaitingMinSize(s cephcluster.Pool, pool state.Pool, wanted map[string]string, differing []string) []client.Command {
+	if s.Settings["min_size"] != "" || !slices.Contains(differing, "size") {
+		return nil
+	}
+	return []client.Command{noteFormer(poolSetting(pool, "min_size"), wanted["min_size"])}
 }
 
 // withoutHigherMinSize returns the keys to be set while min_size has to stay as it is.

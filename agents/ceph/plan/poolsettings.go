@@ -45,6 +45,7 @@ func (p *planner) updatePool(s cephcluster.Pool, pool state.Pool) {
 	if !canApply {
 		differing = nil
 	} else if canApply = p.hasReplicasFor(pool, number(wanted["min_size"])); !canApply {
+		list = append(list, noteWaitingMinSize(s, pool, wanted, differing)...)
 		differing = withoutHigherMinSize(pool, wanted, differing)
 	}
 	if slices.Contains(differing, "pg_num_min") && isBeforeSplit(pool, wanted) {

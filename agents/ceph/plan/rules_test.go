@@ -233,6 +233,15 @@ func TestSafetyRules(t *testing.T) {
 		{"10 the backfill has ended", "pool vm min_size=2", hasGroup(2, 1, "active+clean", 0, 1), "update pool vm", "val:2 var:min_size"},
 		{"10 the size grows before min_size", "pool vm size=3 min_size=3", hasGroup(2, 2, "active+clean", 0, 1), "update pool vm", "val:2 var:min_size"},
 		{"10 Ceph's min_size for a new size would stop a group", "pool vm size=3", hasGroup(2, 1, "active+backfilling", 0), "update pool vm", "val:1 var:min_size"},
+		{"10 that min_size is kept for later", "pool vm size=3", hasGroup(1, 1, "active+clean", 0), "update pool vm", "former/pool/2/min_size val:=2"},
+		{"10 it waits for the new replicas", "pool vm size=3", func(w *world) {
+			hasGroup(3, 1, "active+backfilling", 0)(w)
+			claims("former/pool/2/size==1", "former/pool/2/min_size==2")(w)
+		}, "", "min_size 2 waits"},
+		{"10 it is set when they are there", "pool vm size=3", func(w *world) {
+			hasGroup(3, 1, "active+clean", 0, 1, 2)(w)
+			claims("former/pool/2/size==1", "former/pool/2/min_size==2")(w)
+		}, "update pool vm", "val:2 var:min_size"},
 		{"10 a new size keeps a stricter min_size", "pool vm size=3", hasGroup(4, 3, "active", 0, 1, 2), "update pool vm", "val:3 var:min_size"},
 		{"10 a group is inactive", "", func(w *world) {
 			hasGroup(3, 2, "backfilling+peered", 0)(w)
