@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -15,6 +14,7 @@ import (
 
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/wait"
+	"etcpve/agents/storage/mounts"
 )
 
 // A call that has not returned after probeAfter starts a probe of its storage. The storage is hung
@@ -84,27 +84,7 @@ func guardFor(key, name, path string, limit time.Duration) *guard {
 func (g *guard) wasRemounted() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return (g.isHung || len(g.abandoned) > 0) && mountsOf(g.path) != g.mounts
-}
-
-// mountsOf returns the IDs of the mounts that a path may be on, without touching it.
-func mountsOf(path string) string {
-	if path == "" {
-		return ""
-	}
-	table, _ := os.ReadFile("/proc/self/mountinfo") // without it an unmount is not noticed
-	return mountsIn(table, path)
-}
-
-func mountsIn(table []byte, path string) (ids string) {
-	const id, mountPoint = 0, 4
-	for line := range strings.Lines(string(table)) {
-		fields := strings.Fields(line)
-		if len(fields) > mountPoint && strings.HasPrefix(path+"/", strings.ReplaceAll(fields[mountPoint], `\040`, " ")+"/") {
-			ids += fields[id] + " "
-		}
-	}
-	return ids
+	return (g.isHung || len(g.abandoned) > 0) && mounts.Read().IDs(g.path) != g.mounts
 }
 
 // A hungError says that a storage has not answered. It is ErrOffline.
@@ -177,13 +157,15 @@ func (g guarded) run(ctx context.Context, do func(context.Context) error) error 
 }
 
 // admit refuses a call on a storage that hangs. While a probe is late it waits for its outcome, so
-// that calls do not pile up. The channel is closed when the storage begins to hang.
+// that calls do not pile up. So does the first call on a file system that the agent reports as hung,
+// because a tool cannot exit while it waits for a FUSE daemon. The channel is closed when the storage begins to hang.
 func (g guarded) admit(ctx context.Context) (hung <-chan struct{}, err error) {
 	reconcile.DependsOn(ctx, g.name, g.fault)
 	g.mu.Lock()
 	if waker, ok := reconcile.WakerOf(ctx); ok {
 		g.users[waker] = true
 	}
+	isFirstCall := g.latest.guard == nil
 	g.latest = g
 	hung, running, probed, isHung := g.hung, g.probe, g.probed, g.isHung
 	stuck := 0
@@ -200,6 +182,8 @@ func (g guarded) admit(ctx context.Context) (hung <-chan struct{}, err error) {
 	case running != nil && time.Since(probed) > slowAfter:
 		defer g.reportBlocked(ctx)()
 		return hung, g.await(ctx, running, hung)
+	case isFirstCall && g.path != "" && g.isKnownElsewhere():
+		return hung, g.await(ctx, g.startProbe(), hung)
 	}
 	return hung, nil
 }
@@ -254,7 +238,7 @@ func (g *guard) abandon(done chan struct{}) {
 	select {
 	case <-done:
 	default:
-		g.abandoned[done], g.mounts = time.Now(), mountsOf(g.path)
+		g.abandoned[done], g.mounts = time.Now(), mounts.Read().IDs(g.path)
 	}
 }
 
@@ -265,8 +249,8 @@ func (g *guard) isLate() bool {
 	return g.isHung || len(g.abandoned) > 0
 }
 
-// startProbe begins a probe unless one runs.
-func (g guarded) startProbe() {
+// startProbe begins a probe unless one runs. The channel is closed at its end.
+func (g guarded) startProbe() <-chan struct{} {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.probe == nil {
@@ -274,6 +258,7 @@ func (g guarded) startProbe() {
 		g.probe = make(chan struct{})
 		go g.runProbe(g.probe)
 	}
+	return g.probe
 }
 
 // runProbe counts any result as an answer, also an error. It counts the time in steps of a second, so
@@ -353,7 +338,7 @@ func (g *guard) setHung(isHung bool) {
 	users := g.users
 	g.isHung, g.users = isHung, map[reconcile.Waker]bool{}
 	if isHung {
-		g.hasHung, g.mounts = true, mountsOf(g.path)
+		g.hasHung, g.mounts = true, mounts.Read().IDs(g.path)
 		close(g.hung)
 		slog.Warn(hungError{g.name}.Error())
 	} else {

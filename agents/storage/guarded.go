@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -16,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/storage/mounts"
 	"etcpve/cfs/layout/treefile"
 )
 
@@ -28,7 +28,7 @@ func (c Catalog) guardOf(s *Config, p Plugin) guarded {
 	}}
 	if path := s.Path(); path != "" {
 		g = guardOfFileSystem(key, name, path)
-		g.check = func(context.Context) error { return probeDirectories(s) }
+		g.check = func(ctx context.Context) error { return probeDirectories(ctx, s) }
 	} else {
 		g.guard = guardFor(key, name, "", commandLimit)
 	}
@@ -50,11 +50,12 @@ func (c Catalog) askingTheAgent(g guarded) guarded {
 }
 
 // probeDirectories asks the file systems of all directories that the activation of a storage touches.
-func probeDirectories(s *Config) error {
-	err := statfs(s.Path())
+func probeDirectories(ctx context.Context, s *Config) error {
+	table := mounts.Read()
+	err := table.Probe(ctx, s.Path())
 	if content := s.Content(); slices.Contains(content, Images) || slices.Contains(content, Rootdir) {
 		images, _ := s.Subdir(Images) // the storage has a path
-		_ = statfs(images)            // it need not exist
+		_ = table.Probe(ctx, images)  // it need not exist
 	}
 	return err
 }
@@ -64,9 +65,9 @@ func (c Catalog) guardOfPath(path string) guarded {
 	return guardOfFileSystem(fmt.Sprintln(c.Tree, path), "'"+path+"'", path)
 }
 
-// guardOfFileSystem probes with statfs(2), which network file systems do not answer from a cache.
+// guardOfFileSystem returns a guard that probes the file system of a path.
 func guardOfFileSystem(key, name, path string) guarded {
-	return guarded{guard: guardFor(key, name, path, statfsLimit), check: func(context.Context) error { return statfs(path) }}
+	return guarded{guard: guardFor(key, name, path, statfsLimit), check: func(ctx context.Context) error { return mounts.Read().Probe(ctx, path) }}
 }
 
 func statfs(path string) error { return unix.Statfs(path, &unix.Statfs_t{}) }
@@ -184,11 +185,10 @@ func (c *Config) Exit(path string) (exit, target string) {
 	if !isInside {
 		return "", ""
 	}
-	mounts, _ := os.ReadFile("/proc/self/mountinfo") // without it only links are noticed
+	table := mounts.Read()
 	for name := range strings.SplitSeq(below, "/") {
 		at += "/" + name
-		isListed := bytes.Contains(mounts, []byte(strings.ReplaceAll(at, " ", `\040`)+" ")) // spares the parsing, as a rule
-		if isListed && mountsIn(mounts, at) != mountsIn(mounts, filepath.Dir(at)) {
+		if table.IsMountPoint(at) {
 			return at, at
 		}
 		if target, err := os.Readlink(at); err == nil && filepath.IsAbs(target) {
