@@ -339,8 +339,8 @@ func (g *guard) setHung(isHung bool) {
 	g.isHung, g.users = isHung, map[reconcile.Waker]bool{}
 	if isHung {
 		g.hasHung, g.mounts = true, mounts.Read().IDs(g.path)
-		close(g.hung)
 		slog.Warn(hungError{g.name}.Error())
+		close(g.hung)
 	} else {
 		g.hung = make(chan struct{})
 		slog.Info(g.name + " responds again")

@@ -6,6 +6,7 @@ import (
 	"context"
 	"iter"
 	"os"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -56,14 +57,32 @@ func (t Table) IsMountPoint(path string) bool {
 // Probe returns when the file system of a path has answered statfs(2), which network file systems
 // do not answer from a cache.
 //
-// A child process makes the call on FUSE, which ceph-fuse and sshfs use. The kernel lets no process
-// exit while a FUSE daemon works on one of its requests.
+// The kernel lets no process exit while a FUSE daemon, such as ceph-fuse, works on one of its requests.
+// So a child makes that call, unless it would inherit an open file on FUSE: its exec(2) would wait for
+// the daemon to close that file, and meanwhile keep this process's sockets and locks open.
 func (t Table) Probe(ctx context.Context, path string) error {
+	if !t.isOnFUSE(path) || t.hasOpenFileOnFUSE() {
+		return unix.Statfs(path, &unix.Statfs_t{})
+	}
+	_, err := host.System{}.Run(context.WithoutCancel(ctx), host.Command{Argv: []string{"stat", "--file-system", "--", path}})
+	return err
+}
+
+func (t Table) isOnFUSE(path string) bool {
 	for _, kind := range t.above(path) {
 		if strings.HasPrefix(kind, "fuse") {
-			_, err := host.System{}.Run(context.WithoutCancel(ctx), host.Command{Argv: []string{"stat", "--file-system", "--", path}})
-			return err
+			return true
 		}
 	}
-	return unix.Statfs(path, &unix.Statfs_t{})
+	return false
+}
+
+// hasOpenFileOnFUSE reports whether this process has one, and also if that is unknown.
+func (t Table) hasOpenFileOnFUSE() bool {
+	const dir = "/proc/self/fd/"
+	descriptors, err := os.ReadDir(dir)
+	return err != nil || slices.ContainsFunc(descriptors, func(d os.DirEntry) bool {
+		path, _ := os.Readlink(dir + d.Name()) // it may have been closed
+		return strings.HasPrefix(path, "/") && t.isOnFUSE(path)
+	})
 }
