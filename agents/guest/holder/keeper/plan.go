@@ -69,7 +69,7 @@ func holderVerb(d desired, o observed) verb {
 	case o.Alive:
 	case o.Busy, d.displaced && o.restarting && d.wanted:
 		return ""
-	case d.home && o.renaming:
+	case !d.displaced && o.renaming: // the file is about to move, or to return on another node after its deletion
 		return ""
 	case !d.displaced || !d.bound:
 		return release

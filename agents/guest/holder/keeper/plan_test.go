@@ -30,6 +30,7 @@ func TestNextVerb(t *testing.T) {
 		{"has stopped with a stale lock", desired{record: mine, home: true, lock: "migrate"}, observed{}, release},
 		{"is off for a migration", desired{record: mine, home: true, lock: "migrate"}, observed{taskAtWork: true}, ""},
 		{"is about to be moved", desired{record: parked, home: true}, observed{renaming: true}, ""},
+		{"is about to return on another node after its deletion", desired{record: parked}, observed{renaming: true}, ""},
 
 		{"moved", desired{record: mine, displaced: true}, due, migrate},
 		{"moved, failed", desired{record: mine, displaced: true}, alive, ""},
