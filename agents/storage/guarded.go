@@ -27,8 +27,8 @@ func (c Catalog) guardOf(s *Config, p Plugin) guarded {
 		return err
 	}}
 	if path := s.Path(); path != "" {
-		g = guardOfFileSystem(key, name, path)
-		g.check = func(ctx context.Context) error { return probeDirectories(ctx, s) }
+		g = c.guardOfFileSystem(key, name, path)
+		g.check = func(ctx context.Context) error { return c.probeDirectories(ctx, s) }
 	} else {
 		g.guard = guardFor(key, name, "", commandLimit)
 	}
@@ -50,24 +50,24 @@ func (c Catalog) askingTheAgent(g guarded) guarded {
 }
 
 // probeDirectories asks the file systems of all directories that the activation of a storage touches.
-func probeDirectories(ctx context.Context, s *Config) error {
+func (c Catalog) probeDirectories(ctx context.Context, s *Config) error {
 	table := mounts.Read()
-	err := table.Probe(ctx, s.Path())
+	err := table.Probe(ctx, s.Path(), c.Tree)
 	if content := s.Content(); slices.Contains(content, Images) || slices.Contains(content, Rootdir) {
-		images, _ := s.Subdir(Images) // the storage has a path
-		_ = table.Probe(ctx, images)  // it need not exist
+		images, _ := s.Subdir(Images)        // the storage has a path
+		_ = table.Probe(ctx, images, c.Tree) // it need not exist
 	}
 	return err
 }
 
 // guardOfPath returns the guard of a file or directory that is named by its absolute path.
 func (c Catalog) guardOfPath(path string) guarded {
-	return guardOfFileSystem(fmt.Sprintln(c.Tree, path), "'"+path+"'", path)
+	return c.guardOfFileSystem(fmt.Sprintln(c.Tree, path), "'"+path+"'", path)
 }
 
 // guardOfFileSystem returns a guard that probes the file system of a path.
-func guardOfFileSystem(key, name, path string) guarded {
-	return guarded{guard: guardFor(key, name, path, statfsLimit), check: func(ctx context.Context) error { return mounts.Read().Probe(ctx, path) }}
+func (c Catalog) guardOfFileSystem(key, name, path string) guarded {
+	return guarded{guard: guardFor(key, name, path, statfsLimit), check: func(ctx context.Context) error { return mounts.Read().Probe(ctx, path, c.Tree) }}
 }
 
 func statfs(path string) error { return unix.Statfs(path, &unix.Statfs_t{}) }
@@ -173,7 +173,7 @@ func callFor[T any](ctx context.Context, at Located, path string, do func(contex
 		}
 		name := fmt.Sprintf("'%s' of storage '%s'", exit, at.Config.ID)
 		c := cmp.Or(at.catalog, &Catalog{})
-		return call(ctx, c.askingTheAgent(guardOfFileSystem(c.guardKey(at.Config)+exit+target, name, target)), do)
+		return call(ctx, c.askingTheAgent(c.guardOfFileSystem(c.guardKey(at.Config)+exit+target, name, target)), do)
 	})
 }
 

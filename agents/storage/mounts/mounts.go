@@ -60,8 +60,9 @@ func (t Table) IsMountPoint(path string) bool {
 // The kernel lets no process exit while a FUSE daemon, such as ceph-fuse, works on one of its requests.
 // So a child makes that call, unless it would inherit an open file on FUSE: its exec(2) would wait for
 // the daemon to close that file, and meanwhile keep this process's sockets and locks open.
-func (t Table) Probe(ctx context.Context, path string) error {
-	if !t.isOnFUSE(path) || t.hasOpenFileOnFUSE() {
+// Files in tree, the mount of pmxcfs, do not count: a tool reads them all the time.
+func (t Table) Probe(ctx context.Context, path, tree string) error {
+	if !t.isOnFUSE(path) || t.hasOpenFileOnFUSE(tree) {
 		return unix.Statfs(path, &unix.Statfs_t{})
 	}
 	_, err := host.System{}.Run(context.WithoutCancel(ctx), host.Command{Argv: []string{"stat", "--file-system", "--", path}})
@@ -77,12 +78,12 @@ func (t Table) isOnFUSE(path string) bool {
 	return false
 }
 
-// hasOpenFileOnFUSE reports whether this process has one, and also if that is unknown.
-func (t Table) hasOpenFileOnFUSE() bool {
+// hasOpenFileOnFUSE reports whether this process has one outside of tree, and also if that is unknown.
+func (t Table) hasOpenFileOnFUSE(tree string) bool {
 	const dir = "/proc/self/fd/"
 	descriptors, err := os.ReadDir(dir)
 	return err != nil || slices.ContainsFunc(descriptors, func(d os.DirEntry) bool {
 		path, _ := os.Readlink(dir + d.Name()) // it may have been closed
-		return strings.HasPrefix(path, "/") && t.isOnFUSE(path)
+		return strings.HasPrefix(path, "/") && t.isOnFUSE(path) && (tree == "" || !strings.HasPrefix(path+"/", tree+"/"))
 	})
 }
