@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +14,7 @@ import (
 	"etcpve/cfs/layout"
 	"etcpve/cfs/mount"
 
+	"etcpve/cfs/layout/mounttable"
 	"golang.org/x/sys/unix"
 )
 
@@ -82,13 +82,13 @@ func isDying(lock *os.File) bool {
 // prepare makes sure that dir can be mounted on: an empty directory, or the mount
 // of a daemon that has died. Any other mount is left alone.
 func prepare(dir string) error {
-	m, ok, err := mounted(dir)
+	kind, err := mountedType(dir)
 	if err != nil {
 		return err
 	}
-	if ok {
-		if m.kind != "fuse."+mount.FSName || answers(dir) {
-			return fmt.Errorf("%s: already a mount point (%s) that is in use; unmount it first", dir, m.kind)
+	if kind != "" {
+		if kind != "fuse."+mount.FSName || answers(dir) {
+			return fmt.Errorf("%s: already a mount point (%s) that is in use; unmount it first", dir, kind)
 		}
 		return nil
 	}
@@ -102,7 +102,7 @@ func vacate(dir string, log *slog.Logger) error {
 		if err := prepare(dir); err != nil {
 			return err
 		}
-		if _, ok, err := mounted(dir); err != nil || !ok {
+		if kind, err := mountedType(dir); err != nil || kind == "" {
 			return err
 		}
 		log.Warn("removing the stale mount of a daemon that has died", "path", dir)
@@ -132,41 +132,13 @@ func answers(dir string) bool {
 	return !errors.Is(unix.Statfs(dir, &st), unix.ENOTCONN)
 }
 
-type mountEntry struct{ kind string }
-
-// mounted returns what is mounted on dir. It reads the table, because a stat of
-// a dead mount fails and one of a foreign mount may hang.
-func mounted(dir string) (m mountEntry, ok bool, err error) {
-	f, err := os.Open("/proc/self/mountinfo")
-	if err != nil {
-		return m, false, err
+// mountedType returns the type of the topmost file system on dir, or "" if there is none.
+func mountedType(dir string) (string, error) {
+	table, err := mounttable.Read(mounttable.Own)
+	if mounts := table.At(dir); len(mounts) > 0 {
+		return mounts[len(mounts)-1].FSType, nil
 	}
-	defer f.Close()
-	lines := bufio.NewScanner(f)
-	for lines.Scan() {
-		before, after, _ := strings.Cut(lines.Text(), " - ")
-		fields, kind := strings.Fields(before), strings.Fields(after)
-		if len(fields) > 4 && len(kind) > 0 && unescape(fields[4]) == dir {
-			m, ok = mountEntry{kind[0]}, true // the last one is on top
-		}
-	}
-	return m, ok, lines.Err()
-}
-
-// unescape reads the octal escapes of blanks in the table of mounts.
-func unescape(s string) string {
-	var b strings.Builder
-	for i := 0; i < len(s); i++ {
-		if s[i] == '\\' && i+3 < len(s) {
-			if n, err := strconv.ParseUint(s[i+1:i+4], 8, 8); err == nil {
-				b.WriteByte(byte(n))
-				i += 3
-				continue
-			}
-		}
-		b.WriteByte(s[i])
-	}
-	return b.String()
+	return "", err
 }
 
 // groupWithoutName is the id that www-data has on Debian.

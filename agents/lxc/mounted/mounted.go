@@ -20,6 +20,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/mounttable"
 )
 
 // A Tree is a directory below which a container is mounted.
@@ -134,7 +135,7 @@ func (t Tree) Flush(root *inside.Root, s *guest.Section) error {
 
 // Is reports whether a container is mounted there.
 func (t Tree) Is() (bool, error) {
-	mounts, err := os.ReadFile("/proc/self/mountinfo")
+	mounts, err := mounttable.Read(mounttable.Own)
 	if err != nil {
 		return false, err
 	}
@@ -142,7 +143,7 @@ func (t Tree) Is() (bool, error) {
 	if errors.Is(err, os.ErrNotExist) {
 		return false, nil
 	}
-	return len(parseTable(string(mounts)).at(dir)) > 0, err
+	return mounts.IsMountPoint(dir), err
 }
 
 // Close takes all away that is mounted there.

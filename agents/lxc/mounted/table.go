@@ -2,40 +2,24 @@ package mounted
 
 import (
 	"fmt"
-	"os"
 	"slices"
-	"strings"
 
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/layout/mounttable"
 )
 
 // A Table lists the mounts of a process.
-type Table []entry
+type Table mounttable.Table
 
-type entry struct {
-	id, parent, path string
-	device, root     string // the file system, and its directory that is mounted
-}
+type entry = mounttable.Mount
 
 // TableOf returns the mounts that a process has, with the paths that it sees.
 func TableOf(pid int) (Table, error) {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/mountinfo", pid))
-	return parseTable(string(text)), err
+	table, err := mounttable.Read(fmt.Sprintf("/proc/%d/mountinfo", pid))
+	return Table(table), err
 }
 
-func parseTable(mountinfo string) (t Table) {
-	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
-	for line := range strings.Lines(mountinfo) {
-		if words := strings.Split(line, " "); len(words) > 4 {
-			t = append(t, entry{words[0], words[1], unescape.Replace(words[4]), words[2], unescape.Replace(words[3])})
-		}
-	}
-	return t
-}
-
-func (t Table) at(path string) []entry {
-	return slices.DeleteFunc(slices.Clone(t), func(e entry) bool { return e.path != path })
-}
+func (t Table) at(path string) []entry { return mounttable.Table(t).At(path) }
 
 // Shows reports whether a path leads to a mount that no mount on a directory above it hides.
 func (t Table) Shows(path string) bool {
@@ -45,10 +29,10 @@ func (t Table) Shows(path string) bool {
 // isHidden reports whether a mount, or one that it is on, has a sibling that covers it.
 func (t Table) isHidden(e entry) bool {
 	return slices.ContainsFunc(t, func(other entry) bool {
-		if other.id == e.parent {
-			return other.id != e.id && other.id != other.parent && t.isHidden(other)
+		if other.ID == e.Parent {
+			return other.ID != e.ID && other.ID != other.Parent && t.isHidden(other)
 		}
-		return other.parent == e.parent && other.path != e.path && guest.Covers(other.path, e.path)
+		return other.Parent == e.Parent && other.Mountpoint != e.Mountpoint && guest.Covers(other.Mountpoint, e.Mountpoint)
 	})
 }
 
@@ -62,7 +46,7 @@ func (t Table) IsAmbiguous(path string) bool {
 func (t Table) Copies(path string) (count int) {
 	mounts := slices.DeleteFunc(t.at(path), t.isHidden)
 	for _, e := range mounts {
-		if e.device == mounts[0].device && e.root == mounts[0].root {
+		if e.Device() == mounts[0].Device() && e.Root == mounts[0].Root {
 			count++
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -21,7 +20,7 @@ func ByAny(pids []int, source string) (bool, error) {
 	if err != nil || len(devices) == 0 {
 		return false, err
 	}
-	isPart := func(e entry) bool { return slices.Contains(devices, e.device) && guest.Covers(dir, e.root) }
+	isPart := func(e entry) bool { return slices.Contains(devices, e.Device()) && guest.Covers(dir, e.Root) }
 	return slices.ContainsFunc(pids, func(pid int) bool {
 		table, _ := TableOf(pid) // a process that has ended has no mounts
 		return slices.ContainsFunc(table, isPart)
@@ -29,7 +28,7 @@ func ByAny(pids []int, source string) (bool, error) {
 }
 
 // locate returns the devices and the directory by which mount tables name a source.
-func locate(source string) (devices []string, dir string, err error) {
+func locate(source string) (devices []uint64, dir string, err error) {
 	if source, err = filepath.EvalSymlinks(source); err != nil {
 		return nil, "", err
 	}
@@ -39,17 +38,14 @@ func locate(source string) (devices []string, dir string, err error) {
 	}
 	switch st.Mode & unix.S_IFMT {
 	case unix.S_IFBLK:
-		return []string{fmt.Sprintf("%d:%d", st.Rdev_major, st.Rdev_minor)}, "/", nil
+		return []uint64{unix.Mkdev(st.Rdev_major, st.Rdev_minor)}, "/", nil
 	case unix.S_IFREG:
-		for _, number := range loop.Devices(source) {
-			devices = append(devices, fmt.Sprintf("%d:%d", unix.Major(number), unix.Minor(number)))
-		}
-		return devices, "/", nil
+		return loop.Devices(source), "/", nil
 	}
 	own, err := TableOf(os.Getpid())
 	for _, e := range own {
-		if e.id == strconv.FormatUint(st.Mnt_id, 10) {
-			return []string{e.device}, filepath.Join(e.root, strings.TrimPrefix(source, e.path)), nil
+		if uint64(e.ID) == st.Mnt_id {
+			return []uint64{e.Device()}, filepath.Join(e.Root, strings.TrimPrefix(source, e.Mountpoint)), nil
 		}
 	}
 	return nil, "", err

@@ -4,54 +4,42 @@ package mounts
 
 import (
 	"context"
-	"iter"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"etcpve/agents/kit/host"
+	"etcpve/cfs/layout/mounttable"
 )
 
-// A Table is the text of /proc/PID/mountinfo.
-type Table string
+// A Table lists the mounts of this process.
+type Table struct{ mounttable.Table }
 
 // Read returns the mounts of this process, or none if the kernel does not list them.
 func Read() Table {
-	text, _ := os.ReadFile("/proc/self/mountinfo")
-	return Table(text)
+	table, _ := mounttable.Read(mounttable.Own)
+	return Table{table}
 }
 
-// above yields the ID and the file system type of each mount that a path may be on, except the root.
-func (t Table) above(path string) iter.Seq2[string, string] {
-	const id, mountPoint = 0, 4
-	return func(yield func(string, string) bool) {
-		for line := range strings.Lines(string(t)) {
-			fields := strings.Fields(line)
-			if len(fields) <= mountPoint || !strings.HasPrefix(path+"/", strings.ReplaceAll(fields[mountPoint], `\040`, " ")+"/") {
-				continue
-			}
-			_, source, _ := strings.Cut(line, " - ")
-			if kind, _, _ := strings.Cut(source, " "); !yield(fields[id], kind) {
-				return
-			}
+// above returns the mounts that a path may be on, except the root.
+func (t Table) above(path string) (mounts mounttable.Table) {
+	for _, m := range t.Table {
+		if strings.HasPrefix(path+"/", m.Mountpoint+"/") {
+			mounts = append(mounts, m)
 		}
 	}
+	return mounts
 }
 
 // IDs returns the IDs of the mounts that a path may be on, as a text for comparisons.
 func (t Table) IDs(path string) (ids string) {
-	for id := range t.above(path) {
-		ids += id + " "
+	for _, m := range t.above(path) {
+		ids += strconv.Itoa(m.ID) + " "
 	}
 	return ids
-}
-
-// IsMountPoint reports whether something is mounted on a clean, absolute path.
-func (t Table) IsMountPoint(path string) bool {
-	isListed := strings.Contains(string(t), strings.ReplaceAll(path, " ", `\040`)+" ") // spares the parsing, as a rule
-	return isListed && t.IDs(path) != t.IDs(path[:strings.LastIndex(path, "/")])
 }
 
 // Probe returns when the file system of a path has answered statfs(2), which network file systems
@@ -70,12 +58,7 @@ func (t Table) Probe(ctx context.Context, path, tree string) error {
 }
 
 func (t Table) isOnFUSE(path string) bool {
-	for _, kind := range t.above(path) {
-		if strings.HasPrefix(kind, "fuse") {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(t.above(path), func(m mounttable.Mount) bool { return strings.HasPrefix(m.FSType, "fuse") })
 }
 
 // hasOpenFileOnFUSE reports whether this process has one outside of tree, and also if that is unknown.

@@ -1,13 +1,13 @@
 package bell
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"etcpve/cfs/layout/mounttable"
 )
 
 // A Mount is where the bell rings.
@@ -75,18 +75,13 @@ func (m Mount) Detach() error {
 // IsMounted reports whether the file system is mounted at its place, and whether
 // nothing is mounted above it.
 func (m Mount) IsMounted() (on, top bool) {
-	table, err := os.ReadFile("/proc/self/mountinfo")
+	table, err := mounttable.Read(mounttable.Own)
 	if err != nil {
 		return true, false
 	}
-	device := fmt.Sprintf("%d:%d", unix.Major(m.Device), unix.Minor(m.Device))
-	// Blanks, line ends and backslashs are escaped in the table.
-	dir := strings.NewReplacer(`\`, `\134`, " ", `\040`, "\t", `\011`, "\n", `\012`).Replace(m.Dir)
-	for line := range bytes.Lines(table) {
-		if fields := strings.Fields(string(line)); len(fields) > 4 && fields[4] == dir {
-			top = fields[2] == device
-			on = on || top
-		}
+	for _, listed := range table.At(m.Dir) {
+		top = listed.Device() == m.Device
+		on = on || top
 	}
 	return on, top
 }

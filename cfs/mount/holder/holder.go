@@ -15,6 +15,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"etcpve/cfs/layout/mounttable"
 )
 
 // A File is what is looked for.
@@ -108,15 +110,10 @@ func parse(text []byte) (info description, ok bool) {
 // holder's is looked at too. What neither lists, as it was detached, may.
 func (f File) isOn(mount uint64, process string) bool {
 	for _, of := range []string{"/proc/self", process} {
-		table, err := os.ReadFile(of + "/mountinfo")
-		if err != nil {
-			continue
-		}
-		for line := range strings.Lines(string(table)) {
-			fields := strings.Fields(line)
-			if len(fields) > 2 && fields[0] == strconv.FormatUint(mount, 10) {
-				device, err := parseDevice(fields[2])
-				return err != nil || device == f.Device
+		table, _ := mounttable.Read(of + "/mountinfo") // the process may have ended
+		for _, listed := range table {
+			if uint64(listed.ID) == mount {
+				return listed.Device() == f.Device
 			}
 		}
 	}

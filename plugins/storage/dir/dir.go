@@ -18,6 +18,7 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout/mounttable"
 )
 
 // Plugin keeps volumes as files.
@@ -181,7 +182,7 @@ func mountpoint(c *storage.Config) error {
 	mounted := false
 	real, err := filepath.EvalSymlinks(path)
 	if err == nil {
-		mounted, err = Mounted(Mountinfo, real)
+		mounted, err = Mounted(mounttable.Own, real)
 	}
 	if (err == nil || errors.Is(err, os.ErrNotExist)) && !mounted {
 		err = fmt.Errorf("unable to activate storage '%s' - directory is expected to be a mount point but is not mounted: '%s'", c.ID, path)
@@ -189,23 +190,10 @@ func mountpoint(c *storage.Config) error {
 	return err
 }
 
-// Mountinfo is where the kernel says what is mounted.
-const Mountinfo = "/proc/self/mountinfo"
-
-// Mounted reports whether something is mounted at a path, without touching it.
+// Mounted reports whether a file in the format of /proc/PID/mountinfo lists a mount at a path.
 func Mounted(mountinfo, path string) (bool, error) {
-	text, err := os.ReadFile(mountinfo)
-	if err != nil {
-		return false, err
-	}
-	// The fifth word of a line is the mount point, with blanks as octal numbers.
-	want := strings.NewReplacer(" ", `\040`, "\t", `\011`, `\`, `\134`).Replace(filepath.Clean(path))
-	for line := range strings.Lines(string(text)) {
-		if words := strings.Fields(line); len(words) > 4 && words[4] == want {
-			return true, nil
-		}
-	}
-	return false, nil
+	table, err := mounttable.Read(mountinfo)
+	return table.IsMountPoint(filepath.Clean(path)), err
 }
 
 // Deactivate has nothing to undo.

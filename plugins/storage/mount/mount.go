@@ -18,6 +18,7 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout/mounttable"
 	"etcpve/cfs/layout/treefile"
 	"etcpve/plugins/storage/dir"
 )
@@ -31,7 +32,7 @@ type Plugin struct {
 	probe func(p Plugin, c *storage.Config) []string // a command that fails if the server does not answer; nil for none
 	ports func(c *storage.Config) []string           // addresses of which one has to take connections; nil for none
 
-	mountinfo string // default dir.Mountinfo
+	mountinfo string // default mounttable.Own
 }
 
 // patience is how long a server may take to answer a probe.
@@ -149,7 +150,7 @@ func (p Plugin) Status(ctx context.Context, c *storage.Config) (s storage.Status
 // mounted reports whether something is mounted on a storage's path, without
 // touching it.
 func (p Plugin) mounted(c *storage.Config) (bool, error) {
-	return dir.Mounted(cmp.Or(p.mountinfo, dir.Mountinfo), c.Path())
+	return dir.Mounted(cmp.Or(p.mountinfo, mounttable.Own), c.Path())
 }
 
 // bracketed is a server as it stands before a colon: IPv6 addresses need

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
 	"etcpve/agents/kit/host"
+	"etcpve/cfs/layout/mounttable"
 )
 
 // anyNode stands for the pool of the whole machine, which the kernel spreads over its NUMA nodes.
@@ -118,8 +120,8 @@ func (p Pool) mount(ctx context.Context, kib int) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	mounts, err := os.ReadFile("/proc/self/mounts")
-	if err != nil || strings.Contains(string(mounts), " "+dir+" hugetlbfs ") {
+	mounts, err := mounttable.Read(mounttable.Own)
+	if err != nil || slices.ContainsFunc(mounts.At(dir), func(m mounttable.Mount) bool { return m.FSType == "hugetlbfs" }) {
 		return err
 	}
 	_, err = p.Run(ctx, host.Command{Argv: []string{"mount", "-t", "hugetlbfs", "-o", fmt.Sprintf("pagesize=%dK", kib), "hugetlbfs", dir}})

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/host"
+	"etcpve/cfs/layout/mounttable"
 )
 
 // disksInUse returns the block devices that are mounted, swapped to, part of an imported ZFS pool or
@@ -73,19 +73,14 @@ func blockName(path string) string {
 }
 
 func (n Node) mountedDisks() (disks []use, err error) {
-	mounts, err := os.ReadFile(filepath.Join(n.Proc, "self/mountinfo"))
+	mounts, err := mounttable.Read(filepath.Join(n.Proc, "self/mountinfo"))
 	if err != nil {
 		return nil, err
 	}
-	for line := range strings.Lines(string(mounts)) {
-		head, tail, _ := strings.Cut(line, " - ")
-		mount, filesystem := strings.Fields(head), strings.Fields(tail) // ID PARENT MAJOR:MINOR ROOT DIR, and TYPE SOURCE
-		if len(mount) < 5 || len(filesystem) < 2 {
-			continue
-		}
-		name := linkName(filepath.Join(n.Sys, "dev/block", mount[2]))
-		if name == "" && strings.HasPrefix(filesystem[1], "/dev/") { // btrfs has a number of its own
-			name = blockName(filesystem[1])
+	for _, mount := range mounts {
+		name := linkName(filepath.Join(n.Sys, "dev/block", fmt.Sprintf("%d:%d", mount.Major, mount.Minor)))
+		if name == "" && strings.HasPrefix(mount.Source, "/dev/") { // btrfs has a number of its own
+			name = blockName(mount.Source)
 		}
 		if name == "" {
 			continue
@@ -95,10 +90,10 @@ func (n Node) mountedDisks() (disks []use, err error) {
 			members = names(filepath.Dir(btrfs[0]))
 		}
 		for _, member := range members {
-			if mount[4] == "/" {
+			if mount.Mountpoint == "/" {
 				disks = slices.Insert(disks, 0, use{member, "the node's system disk"})
 			} else {
-				disks = append(disks, use{member, "the file system that is mounted on " + mount[4]})
+				disks = append(disks, use{member, "the file system that is mounted on " + mount.Mountpoint})
 			}
 		}
 	}
