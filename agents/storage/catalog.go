@@ -20,6 +20,8 @@ type Catalog struct {
 	Locks   string            // directory of the node's own locks; default /var/lock/pve-manager
 	Guest   uint32            // for whom the catalog acts, see CheckOwner; 0 for the operator
 	devices bool
+
+	HasMounted func(vmid uint32, path string) (bool, error) // asks the mounts of a container on this node; may be nil
 }
 
 // Devices returns the catalog for those who, unlike QEMU, reach no server by themselves: containers and

@@ -149,7 +149,7 @@ func (c Catalog) usageOf(ctx context.Context, x *inventory.Index, volume string,
 				continue
 			}
 			for _, run := range x.Runs(vmid, c.Node) {
-				if o, has := m.openBy(ctx, run); (has || c.Guest == 0 && rigor == forDestroy && u.mayBeMountedBy(run)) && (vmid != c.Guest || run.Node != c.Node) {
+				if o, has := m.openBy(ctx, run); (has || c.Guest == 0 && rigor == forDestroy && c.mayHaveMounted(run, u)) && (vmid != c.Guest || run.Node != c.Node) {
 					u.open = append(u.open, o)
 				}
 			}
@@ -183,11 +183,15 @@ func (u usage) owner(tree string) (claimant, bool) {
 	return candidates[0], true
 }
 
-// mayBeMountedBy holds for a running container that names the volume, even as unused. Only the container's
-// own tasks can tell whether it has kept a copy of the mount.
-func (u usage) mayBeMountedBy(run inventory.Run) bool {
+// mayHaveMounted holds for a running container that names the volume, even as unused, and for one on
+// this node that has kept a copy of the mount after its line was deleted.
+func (c Catalog) mayHaveMounted(run inventory.Run, u usage) bool {
 	_, isNamed := u.claimantOf(run.VMID)
-	return isNamed && run.Kind == layout.LXC
+	if isNamed || run.Kind != layout.LXC || run.Node != c.Node || u.path == "" || c.HasMounted == nil {
+		return isNamed && run.Kind == layout.LXC
+	}
+	isMounted, err := c.HasMounted(run.VMID, u.path)
+	return isMounted || err != nil
 }
 
 // openBy reports whether a running guest has the wanted volume open.

@@ -30,6 +30,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/sample"
+	"etcpve/agents/lxc/inuse"
 	"etcpve/agents/maintenance"
 	"etcpve/agents/node/acme"
 	"etcpve/agents/qemu/archive/inside"
@@ -132,7 +133,7 @@ func (p env) recentSamples() sample.Recent {
 
 // catalog is what the node knows of its storages.
 func (p env) catalog() storage.Catalog {
-	c := storage.Catalog{Tree: p.Tree, Node: p.Node, Run: host.System{}, Plugins: plugins.Storage(host.System{}, p.Tree)}
+	c := storage.Catalog{Tree: p.Tree, Node: p.Node, Run: host.System{}, Plugins: plugins.Storage(host.System{}, p.Tree), HasMounted: inuse.ByContainer}
 	if p.Run != "" {
 		c.Locks = filepath.Join(p.Run, "storage")
 	}

@@ -21,13 +21,13 @@ import (
 	"etcpve/agents/kit/wait"
 	"etcpve/agents/lxc/cgroup"
 	"etcpve/agents/lxc/hold"
+	"etcpve/agents/lxc/inuse"
 	"etcpve/agents/lxc/mounted"
 	"etcpve/agents/lxc/record"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
 	"etcpve/cfs/layout/statefile"
 	"etcpve/cfs/layout/treefile"
 )
@@ -239,8 +239,7 @@ func (n Node) Devices(ctx context.Context, vmid uint32) (map[string]string, erro
 	return devices, err
 }
 
-// HasMounted reports whether any process of a container has a volume mounted. The removal of a mount
-// point leaves the copies that the container has made, by a bind mount or with a mount namespace.
+// HasMounted reports whether any process of a container has a volume mounted.
 func (n Node) HasMounted(vmid uint32, volume string) (bool, error) {
 	if !n.Alive(vmid) {
 		return false, nil
@@ -249,8 +248,7 @@ func (n Node) HasMounted(vmid uint32, volume string) (bool, error) {
 	if err != nil {
 		return false, nil // whoever goes on with the volume hears why
 	}
-	has, err := mounted.ByAny(cgroup.Here.Processes(cgroup.Here.Versions(), vmid), path)
-	return has, draft.IgnoreMissing(err)
+	return inuse.ByContainer(vmid, path)
 }
 
 // Adopt notes what of a running container is in effect since a task changed it. The caller

@@ -8,16 +8,19 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/lxc"
 	"etcpve/agents/lxc/create"
 	"etcpve/agents/lxc/hold"
+	"etcpve/agents/lxc/inuse"
 	"etcpve/agents/lxc/node"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/storagetest"
@@ -71,7 +74,7 @@ func newPlace(t *testing.T) testNode {
 	p := testNode{TB: t, root: root, first: vmids.Reserve(t)}
 	p.Node = node.Node{
 		Files: conf.Files{Tree: tree, Node: "n1", Kind: layout.LXC, Locks: filepath.Join(root, "lock")}, RunDir: run,
-		Catalog: storage.Catalog{Tree: tree, Node: "n1", Run: host.System{}, Locks: filepath.Join(root, "lock"), Plugins: map[string]storage.Plugin{"dir": dir.Plugin{Run: host.System{}}}},
+		Catalog: storage.Catalog{Tree: tree, Node: "n1", Run: host.System{}, Locks: filepath.Join(root, "lock"), HasMounted: inuse.ByContainer, Plugins: map[string]storage.Plugin{"dir": dir.Plugin{Run: host.System{}}}},
 	}
 	p.command("../../../contrib/guest/make-template", filepath.Join(root, "here/template/cache/box.tar.gz"))
 	programs.Install(t, root, "pvecontainer")
@@ -298,5 +301,44 @@ func TestAVolumeIsKeptWhileTheContainerHasACopyOfItsMount(t *testing.T) {
 	p.do("vzconfig", 0, map[string]string{"delete": "unused0,unused1"})
 	if left := p.config(0, "unused0") + p.config(0, "unused1"); left != "" {
 		t.Errorf("after the unmount: got %q, want no unused volume", left)
+	}
+}
+
+func TestAMountedVolumeIsKeptAfterAnEditorDeletedItsLine(t *testing.T) {
+	p := newPlace(t)
+	p.do("vzcreate", 0, map[string]string{"ostemplate": "here:vztmpl/box.tar.gz", "rootfs": "here:0", "mp0": "here:0.02,mp=/image", "mp1": "here:0,mp=/dir", "start": "1"})
+	p.in(0, "mkdir /a /b; mount --bind /image /a; mount --bind /dir /b")
+	p.do("vzconfig", 0, map[string]string{"delete": "mp0,mp1"})
+	await.Equal(t, "the volumes in effect", func() int { all, _ := p.Devices(t.Context(), p.first); return len(all) }, 1)
+	volumes := []string{p.config(0, "unused0"), p.config(0, "unused1")}
+	file := filepath.Join(p.Tree, p.Path(p.first))
+	text, err := os.ReadFile(file)
+	if err == nil {
+		err = draft.Save(file, regexp.MustCompile(`(?m)^unused.*\n`).ReplaceAll(text, nil), 0o640)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	await.Equal(t, "the volumes that the status lists as open", func() int {
+		x, err := inventory.Current(p.Tree)
+		if err != nil {
+			t.Fatal(err)
+		}
+		open := map[string]bool{}
+		for _, m := range x.Runs(p.first, "n1")[0].Volumes {
+			open[m.Volume] = true
+		}
+		return len(open)
+	}, 1)
+	for _, volume := range volumes {
+		if err := p.Catalog.Free(t.Context(), volume); err == nil || !strings.Contains(err.Error(), "has it open") {
+			t.Fatalf("freeing %s: got %v, want a refusal", volume, err)
+		}
+	}
+	p.in(0, "umount /a; umount /b")
+	for _, volume := range volumes {
+		if err := p.Catalog.Free(t.Context(), volume); err != nil {
+			t.Errorf("freeing %s after the unmount: %v", volume, err)
+		}
 	}
 }

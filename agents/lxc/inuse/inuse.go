@@ -1,28 +1,34 @@
-package mounted
+// Package inuse finds the volumes that a running container has mounted. The removal of a mount point
+// leaves the copies that the container has made, by a bind mount or with a mount namespace.
+package inuse
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
+	"etcpve/agents/lxc/cgroup"
 	"etcpve/agents/lxc/loop"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/mounttable"
 )
 
-// ByAny reports whether one of some processes has a mount of an image file, a block device or a
-// directory, or of a part of it.
-func ByAny(pids []int, source string) (bool, error) {
+// ByContainer reports whether any process of a container on this node has a mount of an image file,
+// a block device or a directory, or of a part of it. A source that does not exist is not mounted.
+func ByContainer(vmid uint32, source string) (bool, error) {
 	devices, dir, err := locate(source)
 	if err != nil || len(devices) == 0 {
-		return false, err
+		return false, draft.IgnoreMissing(err)
 	}
-	isPart := func(e entry) bool { return slices.Contains(devices, e.Device()) && guest.Covers(dir, e.Root) }
-	return slices.ContainsFunc(pids, func(pid int) bool {
-		table, _ := TableOf(pid) // a process that has ended has no mounts
+	isPart := func(e mounttable.Mount) bool {
+		return slices.Contains(devices, e.Device()) && guest.Covers(dir, e.Root)
+	}
+	return slices.ContainsFunc(cgroup.Here.Processes(cgroup.Here.Versions(), vmid), func(pid int) bool {
+		table, _ := mounttable.Read(fmt.Sprintf("/proc/%d/mountinfo", pid)) // a process that has ended has no mounts
 		return slices.ContainsFunc(table, isPart)
 	}), nil
 }
@@ -42,7 +48,7 @@ func locate(source string) (devices []uint64, dir string, err error) {
 	case unix.S_IFREG:
 		return loop.Devices(source), "/", nil
 	}
-	own, err := TableOf(os.Getpid())
+	own, err := mounttable.Read(mounttable.Own)
 	for _, e := range own {
 		if uint64(e.ID) == st.Mnt_id {
 			return []uint64{e.Device()}, filepath.Join(e.Root, strings.TrimPrefix(source, e.Mountpoint)), nil
