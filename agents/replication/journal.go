@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/replication/blocks"
@@ -134,8 +135,8 @@ func (s *session) seal(ctx context.Context, state string) error {
 	return s.savePending(p)
 }
 
-// reserve allocates the blocks that a journal writes. Where that is impossible, it checks the free
-// space; needed sums that up by storage.
+// reserve allocates the blocks that a journal writes. Where their places are unknown, it checks the free
+// space, which needed sums up by storage, and lets a qcow2 file allocate it.
 func (s *session) reserve(ctx context.Context, volume string, j journal, needed map[string]int64) error {
 	info, err := os.Stat(j.Path)
 	at, e := s.guest.Catalog.Locate(volume)
@@ -158,10 +159,15 @@ func (s *session) reserve(ctx context.Context, volume string, j journal, needed 
 		return err
 	}
 	const metadata = 1 << 20 // bytes
-	needed[at.ID.Storage] += touched + touched/16 + metadata
+	growth := touched + touched/16 + metadata
+	needed[at.ID.Storage] += growth
 	status, err := s.guest.Catalog.Status(ctx, at.Config)
 	if err == nil && status.Available < needed[at.ID.Storage] {
 		err = fmt.Errorf("storage '%s' has %s free, and %s are needed", at.ID.Storage, render.Bytes(float64(status.Available), 1), render.Bytes(float64(needed[at.ID.Storage]), 1))
+	}
+	if err == nil {
+		growth, err = volumes.ReserveGrowth(s.guest.Catalog, volume, growth)
+		needed[at.ID.Storage] -= growth // the storage now counts it as used
 	}
 	return err
 }
@@ -284,6 +290,9 @@ func (k *keeper) apply(ctx context.Context) error {
 		err := k.passWaypoints(ctx, p, volume)
 		if err == nil {
 			err = k.applyJournal(ctx, volume, p.Journals[volume], math.MaxInt64)
+		}
+		if err == nil || errors.Is(err, syscall.ENOSPC) { // a copy-on-write file system needs the space elsewhere
+			err = errors.Join(err, volumes.ReleaseGrowth(k.guest.Catalog, volume))
 		}
 		if err != nil {
 			return fmt.Errorf("cannot update the copy '%s' from its journal: %w", volume, err)
