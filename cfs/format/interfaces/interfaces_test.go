@@ -76,6 +76,7 @@ func TestWhatCannotBe(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	f.Add(file)
 	f.Add("-tcp")
+	f.Add("iface eth0 inet manual\n\tpost-up true \\\n\t")
 	f.Add("iface eth0 inet static\n address \x00")
 	f.Add("iface bond0 inet manual\n ovs_type OVSBond\n ovs_options tag=1 lacp=active bond_mode=balance-tcp\nallow-x y")
 	f.Fuzz(func(t *testing.T, text string) {

@@ -35,7 +35,7 @@ func statements(content string) (all []statement) {
 		if rest, goesOn := strings.CutSuffix(words, `\`); goesOn && !strings.HasPrefix(words, "#") {
 			before = rest
 		} else {
-			end(words)
+			end(strings.TrimSpace(words)) // a blank line may follow a backslash
 		}
 	}
 	end(strings.TrimSpace(before))

@@ -216,6 +216,8 @@ func TestFormatsAreKnown(t *testing.T) {
 
 func FuzzParse(f *testing.F) {
 	f.Add("virtio=BC:24:11:00:00:01,on=1")
+	f.Add("m==")
+	f.Add("m=a=b")
 	keys := Keys{"m": Text().Bare(), "a": Text(), "v": Same("a", "m"), "on": Bool(), "s": Named("disk-size"), "n": Named("ipv4-list")}
 	f.Fuzz(func(t *testing.T, text string) {
 		values, err := keys.Parse(text)

@@ -197,7 +197,7 @@ func (k Keys) Print(values Values, skip ...string) string {
 			return
 		}
 		part := property.Part{Key: key, Value: k.canonical(key, value)}
-		if bare {
+		if bare && !strings.Contains(part.Value, "=") { // or it would be read as key=value
 			part.Key = ""
 		}
 		out = append(out, part)

@@ -26,7 +26,7 @@ import (
 )
 
 var (
-	headerForm   = regexp.MustCompile(`^\s*(\S+):\s*(\S+)\s*$`)
+	headerForm   = regexp.MustCompile(`^[\s\x{feff}]*([^\s\x{feff}]\S*):\s*(\S+)\s*$`)
 	bareForm     = regexp.MustCompile(`^(\S+)\s*$`)
 	propertyForm = regexp.MustCompile(`^\s+(\S+)(?:\s+(.*\S))?\s*$`)
 	commentForm  = regexp.MustCompile(`^\s*#`)

@@ -208,6 +208,7 @@ func TestDerivedSchemas(t *testing.T) {
 func FuzzDocument(f *testing.F) {
 	f.Add(stock)
 	f.Add("wood: a\r\n\twidth 1\n\n\nx")
+	f.Add(" \ufeffwood: j\n\n\tcont")
 	f.Add("\ufeff Wood: a\r\n\twidth 1\n  \n\ufeffwood: b\n\n\tcontent: x\n\tWidth\u00a02")
 	f.Fuzz(func(t *testing.T, content string) {
 		d := ParseDocument(content, "")
