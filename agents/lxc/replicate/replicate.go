@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"etcpve/agents/guest/job"
+	"etcpve/agents/kit/host"
 	"etcpve/agents/lxc/node"
 	"etcpve/agents/lxc/record"
 	"etcpve/agents/storage"
@@ -80,20 +81,21 @@ func Freeze(ctx context.Context, j job.Job, volumes []string, do func() error) e
 // Release thaws all file systems of a container, also those that a process has frozen which has died.
 func Release(ctx context.Context, j job.Job) error {
 	r, err := recordOf(j)
-	if err != nil || r.Init.PID == 0 {
+	if err != nil {
 		return err
 	}
 	for _, v := range guest.Volumes(layout.LXC, r.Section()) {
 		mount, e := openMount(j, r.Init.PID, v)
-		if e != nil {
-			continue // it cannot have been frozen
+		if e != nil { // the container may have ended
+			thawUnmounted(ctx, j, v.Volume)
+			continue
 		}
 		if e := unix.IoctlSetInt(int(mount.Fd()), thaw, 0); e != nil && !errors.Is(e, unix.EINVAL) { // which says that it is not frozen
 			err = errors.Join(err, fmt.Errorf("%s: thaw: %w", v.Key, e))
 		}
 		mount.Close()
 	}
-	if _, e := os.Stat(frozenFile(j)); e == nil && err == nil {
+	if _, e := os.Stat(frozenFile(j)); e == nil && err == nil && r.Init.PID != 0 {
 		err = errors.Join(j.Guest.Freeze(ctx, j.VMID, true), os.Remove(frozenFile(j)))
 	}
 	return err
@@ -138,6 +140,23 @@ func openMount(j job.Job, pid int, v guest.Volume) (*os.File, error) {
 		return nil, fmt.Errorf("the container no longer has '%s' mounted at %s", v.Volume, at)
 	}
 	return mount, nil
+}
+
+// thawUnmounted thaws the ext4 file system of a volume if the kernel still has it. A frozen one
+// outlives its last mount, and keeps its device busy until it is thawed through a new one.
+func thawUnmounted(ctx context.Context, j job.Job, volume string) {
+	path, err := j.Catalog.Path(volume)
+	if err != nil {
+		return
+	}
+	active, _ := os.ReadDir("/sys/fs/ext4") // missing without the module
+	for _, entry := range active {
+		var info unix.Stat_t
+		if device := "/dev/" + entry.Name(); unix.Stat(device, &info) == nil && isDeviceOf(info.Rdev, path) {
+			argv := []string{"unshare", "--mount", "sh", "-c", `mount -t ext4 "$0" "$1" && fsfreeze --unfreeze "$1"`, device, j.Guest.(node.Node).RunDir}
+			_, _ = j.Catalog.Run.Run(ctx, host.Command{Argv: argv}) // it fails if the file system is not frozen
+		}
+	}
 }
 
 // isDeviceOf reports whether a device is the volume at a path, or a loop device for it.

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -22,6 +23,7 @@ import (
 	"etcpve/agents/lxc/hold"
 	"etcpve/agents/lxc/inuse"
 	"etcpve/agents/lxc/node"
+	"etcpve/agents/lxc/replicate"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/storagetest"
 	"etcpve/cfs/layout"
@@ -341,4 +343,24 @@ func TestAMountedVolumeIsKeptAfterAnEditorDeletedItsLine(t *testing.T) {
 			t.Errorf("freeing %s after the unmount: %v", volume, err)
 		}
 	}
+}
+
+func TestAContainerThatDiedWithAFrozenFileSystemStartsAgain(t *testing.T) {
+	p := newPlace(t)
+	p.do("vzcreate", 0, map[string]string{"ostemplate": "here:vztmpl/box.tar.gz", "rootfs": "here:0", "mp0": "here:0.02,mp=/data", "start": "1"})
+	j := p.Job(p.first, nil, nil)
+	pid := replicate.PID(j)
+	if out, err := exec.Command("fsfreeze", "--freeze", fmt.Sprintf("/proc/%d/root/data", pid)).CombinedOutput(); err != nil {
+		t.Fatalf("fsfreeze: %v: %s", err, out)
+	}
+	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	await.Equal(t, "whether the container is alive", func() bool { return p.Alive(p.first) }, false)
+	if err := replicate.Release(t.Context(), j); err != nil {
+		t.Fatal(err)
+	}
+	await.Equal(t, "whether its volume is busy", func() bool { runs, _ := p.Running(t.Context(), p.first); return runs }, false)
+	p.do("vzstart", 0, nil)
+	p.in(0, "echo a >/data/file")
 }
