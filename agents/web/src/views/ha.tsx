@@ -106,7 +106,13 @@ const RuleFields = ({ before, values }: Editor) => (
 		{!before.rule && <Setting name="type" help="" control={Radios} choices={named("ha.type", "node-affinity resource-affinity")} />}
 		<Setting name="resources" help={t("haGuestsHelp")} long control={ManagedGuests} />
 		<Setting name="nodes" help={t("priorityHelp")} control={NodePriorities} />
-		<Setting name="affinity" help="" control={Radios} choices={named(affinityOf(values.type ?? before.type), "positive negative")} />
+		<Setting
+			name="affinity"
+			help=""
+			rule={(values.type ?? before.type) === "node-affinity" ? { default: "positive" } : {}}
+			control={Radios}
+			choices={named(affinityOf(values.type ?? before.type), "positive negative")}
+		/>
 		<Settings names="strict comment disable" />
 	</Part>
 );
