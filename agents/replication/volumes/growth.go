@@ -4,16 +4,23 @@ import (
 	"errors"
 	"os"
 
+	"golang.org/x/sys/unix"
+
 	"etcpve/agents/replication/blocks"
 	"etcpve/agents/storage"
 )
 
 // ReserveGrowth allocates space behind the end of a qcow2 file, where QEMU puts new clusters. It
-// returns how many bytes it asked for, which is 0 for other volumes.
+// returns how many bytes the file has gained, which is 0 for other volumes and where the file system
+// cannot reserve space.
 func ReserveGrowth(catalog storage.Catalog, volume string, bytes int64) (reserved int64, err error) {
 	err = withQcow2File(catalog, volume, func(f *blocks.File, length int64) error {
-		reserved = bytes
-		return f.Reserve(length, bytes)
+		var before, after unix.Stat_t
+		if err := errors.Join(unix.Fstat(int(f.Fd()), &before), f.Reserve(length, bytes), unix.Fstat(int(f.Fd()), &after)); err != nil {
+			return err
+		}
+		reserved = (after.Blocks - before.Blocks) * 512
+		return nil
 	})
 	return reserved, err
 }
