@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/guest/job"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/trash"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/treefile"
 )
@@ -108,12 +109,20 @@ func (j Work) UndoNew(ctx context.Context, vmid uint32, lock string) error {
 		}
 	}
 	if c != nil {
-		if err := j.Remove(ctx, j.Path(vmid)); err != nil {
-			return err
-		}
+		_ = j.Log.Keep(removingKey, "1") // without it, only a crash leaves the volumes in the trash
+		err = j.Remove(ctx, j.Path(vmid))
+	} else if j.Bool(removingKey) {
+		err = trash.Dir(ctx, j.Tree).ForgetRemoval(vmid)
+	}
+	if err != nil {
+		return err
 	}
 	return j.Discard(ctx)
 }
+
+// removingKey is where a task notes that it deletes its incomplete guest. A crash can then leave a
+// trash entry, which the repair must tell from that of a person who has deleted the file.
+const removingKey = "removing-incomplete"
 
 // MayCreate checks what is asked for beside settings.
 func (j Work) MayCreate(ctx context.Context) error {
