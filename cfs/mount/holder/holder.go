@@ -8,11 +8,9 @@ package holder
 
 import (
 	"bytes"
-	"errors"
 	"os"
 	"slices"
 	"strconv"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -118,16 +116,4 @@ func (f File) isOn(mount uint64, process string) bool {
 		}
 	}
 	return true
-}
-
-var errDevice = errors.New("the device number is not of the form MAJOR:MINOR")
-
-func parseDevice(s string) (uint64, error) {
-	a, b, ok := strings.Cut(s, ":")
-	major, err1 := strconv.ParseUint(a, 10, 32)
-	minor, err2 := strconv.ParseUint(b, 10, 32)
-	if !ok || err1 != nil || err2 != nil {
-		return 0, errDevice
-	}
-	return unix.Mkdev(uint32(major), uint32(minor)), nil
 }

@@ -134,9 +134,6 @@ func TestADescription(t *testing.T) {
 			t.Errorf("%q was read as %v", text, got)
 		}
 	}
-	if _, err := parseDevice("8"); err == nil {
-		t.Error("a device without a minor number was read")
-	}
 }
 
 // TestRecentReadsThePresent asks again and again, with other descriptors each time, also
