@@ -186,9 +186,11 @@ func (u usage) owner(tree string) (claimant, bool) {
 // mayHaveMounted holds for a running container that names the volume, even as unused, and for one on
 // this node that has kept a copy of the mount after its line was deleted.
 func (c Catalog) mayHaveMounted(run inventory.Run, u usage) bool {
-	_, isNamed := u.claimantOf(run.VMID)
-	if isNamed || run.Kind != layout.LXC || run.Node != c.Node || u.path == "" || c.HasMounted == nil {
-		return isNamed && run.Kind == layout.LXC
+	if _, isNamed := u.claimantOf(run.VMID); isNamed || run.Kind != layout.LXC {
+		return run.Kind == layout.LXC
+	}
+	if canLook := run.Node == c.Node && u.path != "" && c.HasMounted != nil; !canLook {
+		return false
 	}
 	isMounted, err := c.HasMounted(run.VMID, u.path)
 	return isMounted || err != nil

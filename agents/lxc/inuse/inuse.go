@@ -28,7 +28,7 @@ func ByContainer(vmid uint32, source string) (bool, error) {
 		return slices.Contains(devices, e.Device()) && guest.Covers(dir, e.Root)
 	}
 	return slices.ContainsFunc(cgroup.Here.Processes(cgroup.Here.Versions(), vmid), func(pid int) bool {
-		table, _ := mounttable.Read(fmt.Sprintf("/proc/%d/mountinfo", pid)) // a process that has ended has no mounts
+		table, _ := mounttable.OfProcess(pid) // a process that has ended has no mounts
 		return slices.ContainsFunc(table, isPart)
 	}), nil
 }

@@ -1,7 +1,6 @@
 package mounted
 
 import (
-	"fmt"
 	"slices"
 
 	"etcpve/cfs/format/guest"
@@ -15,7 +14,7 @@ type entry = mounttable.Mount
 
 // TableOf returns the mounts that a process has, with the paths that it sees.
 func TableOf(pid int) (Table, error) {
-	table, err := mounttable.Read(fmt.Sprintf("/proc/%d/mountinfo", pid))
+	table, err := mounttable.OfProcess(pid)
 	return Table(table), err
 }
 

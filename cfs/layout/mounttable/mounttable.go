@@ -5,6 +5,7 @@ package mounttable
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/moby/sys/mountinfo"
@@ -41,12 +42,16 @@ func Read(file string) (Table, error) {
 	return table, nil
 }
 
+// OfProcess returns the mounts that a process has, with the paths that it sees.
+func OfProcess(pid int) (Table, error) { return Read(fmt.Sprintf("/proc/%d/mountinfo", pid)) }
+
 // At returns the mounts on a clean, absolute path. The last one is on top.
 func (t Table) At(path string) Table {
 	return slices.DeleteFunc(slices.Clone(t), func(m Mount) bool { return m.Mountpoint != path })
 }
 
-// IsMountPoint reports whether something is mounted on a clean, absolute path.
+// IsMountPoint reports whether something is mounted on an absolute path.
 func (t Table) IsMountPoint(path string) bool {
+	path = filepath.Clean(path)
 	return slices.ContainsFunc(t, func(m Mount) bool { return m.Mountpoint == path })
 }

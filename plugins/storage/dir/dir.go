@@ -182,18 +182,14 @@ func mountpoint(c *storage.Config) error {
 	mounted := false
 	real, err := filepath.EvalSymlinks(path)
 	if err == nil {
-		mounted, err = Mounted(mounttable.Own, real)
+		var table mounttable.Table
+		table, err = mounttable.Read(mounttable.Own)
+		mounted = table.IsMountPoint(real)
 	}
 	if (err == nil || errors.Is(err, os.ErrNotExist)) && !mounted {
 		err = fmt.Errorf("unable to activate storage '%s' - directory is expected to be a mount point but is not mounted: '%s'", c.ID, path)
 	}
 	return err
-}
-
-// Mounted reports whether a file in the format of /proc/PID/mountinfo lists a mount at a path.
-func Mounted(mountinfo, path string) (bool, error) {
-	table, err := mounttable.Read(mountinfo)
-	return table.IsMountPoint(filepath.Clean(path)), err
 }
 
 // Deactivate has nothing to undo.

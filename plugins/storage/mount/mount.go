@@ -150,7 +150,8 @@ func (p Plugin) Status(ctx context.Context, c *storage.Config) (s storage.Status
 // mounted reports whether something is mounted on a storage's path, without
 // touching it.
 func (p Plugin) mounted(c *storage.Config) (bool, error) {
-	return dir.Mounted(cmp.Or(p.mountinfo, mounttable.Own), c.Path())
+	table, err := mounttable.Read(cmp.Or(p.mountinfo, mounttable.Own))
+	return table.IsMountPoint(c.Path()), err
 }
 
 // bracketed is a server as it stands before a colon: IPv6 addresses need
