@@ -15,13 +15,13 @@ import (
 	"net/mail"
 	"net/textproto"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"etcpve/agents/kit/notification"
 	"etcpve/agents/notify"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/layout/statefile"
 )
 
@@ -118,7 +118,7 @@ type mboxMessage struct {
 }
 
 // mboxSeparator matches the line that begins a message: "From SENDER Mon Jan  2 15:04:05 2006".
-var mboxSeparator = regexp.MustCompile(`(?m)^From \S+ +(\w{3} \w{3} +\d+ \d\d:\d\d:\d\d \d{4}).*\n`)
+var mboxSeparator = lazyregexp.New(`(?m)^From \S+ +(\w{3} \w{3} +\d+ \d\d:\d\d:\d\d \d{4}).*\n`)
 
 func splitMbox(content []byte, zone *time.Location) (all []mboxMessage) {
 	separators := mboxSeparator.FindAllSubmatchIndex(content, -1)

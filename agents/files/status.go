@@ -4,17 +4,17 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // positionPattern is how an error about a line of a file begins: FILE:LINE:COLUMN: KEY: REASON. Column
 // and key may be missing.
-var positionPattern = regexp.MustCompile(`^([^\s:]+):(\d+)(?::\d+)?: (?:([A-Za-z][\w-]*): )?(.*)$`)
+var positionPattern = lazyregexp.New(`^([^\s:]+):(\d+)(?::\d+)?: (?:([A-Za-z][\w-]*): )?(.*)$`)
 
 // complaint is an error with its place, if that is told.
 func complaint(text string) method.Record {

@@ -10,7 +10,6 @@ import (
 	"maps"
 	"net/http"
 	"path/filepath"
-	"regexp"
 	"runtime/debug"
 	"slices"
 	"strconv"
@@ -21,6 +20,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/web"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/quota"
 	"etcpve/cfs/format/refs"
 	"etcpve/cfs/format/secret"
@@ -104,9 +104,9 @@ func pattern(path string) string {
 
 func wildcard(name string) string { return strings.ReplaceAll(name, "-", "_") }
 
-var inName = regexp.MustCompile(`\{[^}]*\}`)
+var inName = lazyregexp.New(`\{[^}]*\}`)
 
-var slashes = regexp.MustCompile("//+")
+var slashes = lazyregexp.New("//+")
 
 // plainPath is a path without slashes that say nothing: clients write one before a query,
 // and two where they join parts.

@@ -10,11 +10,12 @@ import (
 	"strings"
 	"syscall"
 
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/members"
 )
 
 // refused finds the path in the text of an error that has lost its kind on the way.
-var refused = regexp.MustCompile(`(/[^\s:'"]+): ` + regexp.QuoteMeta(syscall.EACCES.Error()))
+var refused = lazyregexp.New(`(/[^\s:'"]+): ` + regexp.QuoteMeta(syscall.EACCES.Error()))
 
 // lacksQuorum puts "no quorum" first in an error that comes from a cluster file system
 // which takes no changes. All that programs see of that is EACCES on some path.

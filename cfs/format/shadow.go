@@ -1,15 +1,15 @@
 package format
 
 import (
-	"regexp"
 	"strings"
 
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/text"
 )
 
 // passwordHash matches the hashes of crypt(3) that the realm pve understands, and the marks by
 // which a password is locked.
-var passwordHash = regexp.MustCompile(`^(\$[y56]\$.+\$.+|[!*].*|)$`)
+var passwordHash = lazyregexp.New(`^(\$[y56]\$.+\$.+|[!*].*|)$`)
 
 // shadowReader warns of lines in priv/shadow.cfg by which nobody can log in. It quotes nothing
 // of them, since they may hold a password.

@@ -6,15 +6,15 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
-	"regexp"
 	"strings"
 
 	"etcpve/agents/alerts/problem"
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // failedWrites matches the counters of a btrfs device that mean that it lacks data. The kernel marks
 // a device as missing only when it mounts, so they are all that shows a disk that has failed since.
-var failedWrites = regexp.MustCompile(`(?m)^(write|flush)_errs [1-9]`)
+var failedWrites = lazyregexp.New(`(?m)^(write|flush)_errs [1-9]`)
 
 // btrfs looks at all mounted btrfs file systems, such as the mirror that the ISO installs.
 func (o Options) btrfs(context.Context, *Snapshot) (all []problem.Finding, _ error) {

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
 
 	"etcpve/agents/alerts/problem"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
+	"etcpve/cfs/format/lazyregexp"
 )
 
 const (
@@ -39,7 +39,7 @@ func (o Options) certificates(ctx context.Context, s *Snapshot) (all []problem.F
 }
 
 // consoleTask matches the types of tasks that end with an error whenever a browser goes away.
-var consoleTask = regexp.MustCompile(`proxy|shell`)
+var consoleTask = lazyregexp.New(`proxy|shell`)
 
 func (o Options) tasks(_ context.Context, s *Snapshot) ([]problem.Finding, error) {
 	ended, err := task.History(o.TaskLogs)

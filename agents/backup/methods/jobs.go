@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -20,6 +19,7 @@ import (
 	"etcpve/cfs/format/backupcron"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/tasks"
@@ -72,7 +72,7 @@ func (d domain) jobs() []method.Method {
 
 // Proxmox VE percent-encodes the comments in jobs.cfg. Here only what would be misread is encoded,
 // so that the file stays readable.
-var percentEscape = regexp.MustCompile(`%([0-9A-Fa-f]{2})`)
+var percentEscape = lazyregexp.New(`%([0-9A-Fa-f]{2})`)
 
 func encodeComment(c *method.Call) {
 	if c.Has("comment") {

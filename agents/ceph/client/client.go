@@ -14,13 +14,13 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"sync"
 	"syscall"
 	"time"
 
 	"etcpve/agents/kit/host"
 	"etcpve/cfs/format/cephconf"
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // DefaultTimeout limits a command that has no timeout of its own.
@@ -80,7 +80,7 @@ func Decode(ctx context.Context, ceph Commander, c Command, into any) error {
 }
 
 // stringOrNonNumber matches a JSON string, or what C++ prints for a float that is no finite number.
-var stringOrNonNumber = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|-?(?:inf|nan)`)
+var stringOrNonNumber = lazyregexp.New(`"(?:[^"\\]|\\.)*"|-?(?:inf|nan)`)
 
 // Unmarshal decodes Ceph's JSON. Some releases of Ceph 18 print a bare inf or nan, which counts as null.
 func Unmarshal(output []byte, into any) error {

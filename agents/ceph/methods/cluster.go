@@ -10,7 +10,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -22,6 +21,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/cephcluster"
 	"etcpve/cfs/format/cephconf"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/schema"
 )
 
@@ -72,7 +72,7 @@ func hostOf(metadata method.Record) string {
 	return state.Metadata{Hostname: textOf(metadata, "hostname")}.Node()
 }
 
-var versionText = regexp.MustCompile(`^ceph version ((\d+)\.(\d+)\.(\d+)\S*) \((\w+)\)`)
+var versionText = lazyregexp.New(`^ceph version ((\d+)\.(\d+)\.(\d+)\S*) \((\w+)\)`)
 
 // describeVersion parses "ceph version 18.2.7 (COMMIT) reef (stable)". It returns nil for any other text.
 func describeVersion(text string) method.Record {

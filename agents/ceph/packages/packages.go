@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strconv"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"etcpve/agents/ceph/daemon"
 	"etcpve/agents/ceph/state"
 	"etcpve/agents/kit/host"
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // A Release is a major version of Ceph.
@@ -23,7 +23,7 @@ type Release struct {
 }
 
 // candidate matches the version that apt would install, without its epoch.
-var candidate = regexp.MustCompile(`Candidate: (?:\d+:)?((\d+)\.\d+)`)
+var candidate = lazyregexp.New(`Candidate: (?:\d+:)?((\d+)\.\d+)`)
 
 // policyTimeout limits a question to apt, which may have to rebuild its cache first.
 const policyTimeout = time.Minute

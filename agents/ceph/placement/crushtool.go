@@ -9,7 +9,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"etcpve/agents/ceph/daemon"
 	"etcpve/agents/ceph/state"
 	"etcpve/agents/kit/host"
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // A crushMap is a file with a compiled CRUSH map, and what the OSD map adds to it.
@@ -82,7 +82,7 @@ func (m *crushMap) apply(ctx context.Context, change Change) error {
 }
 
 // deviceLine matches an OSD in a decompiled map.
-var deviceLine = regexp.MustCompile(`(?m)^device (\d+) (\S+).*$`)
+var deviceLine = lazyregexp.New(`(?m)^device (\d+) (\S+).*$`)
 
 // setClasses goes through the text of the map, because crushtool has no option for the class of one OSD.
 func (m *crushMap) setClasses(ctx context.Context, classes map[int]string) error {

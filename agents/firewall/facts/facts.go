@@ -13,7 +13,6 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -22,6 +21,7 @@ import (
 	"etcpve/cfs/format/datacenter"
 	fw "etcpve/cfs/format/firewall"
 	"etcpve/cfs/format/firewall/inherited"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -168,7 +168,7 @@ func (r *Reader) TakeNotices() []string {
 
 // networkFile matches the rule files of virtual networks: their names become
 // those of bridges and of chains.
-var networkFile = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9]{0,7}\.fw$`)
+var networkFile = lazyregexp.New(`^[A-Za-z][A-Za-z0-9]{0,7}\.fw$`)
 
 // file returns a rule file, which is parsed unless it is known. Without a document
 // the file does not exist.

@@ -2,11 +2,11 @@ package facts
 
 import (
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
 	"etcpve/agents/firewall"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/sdn"
 )
 
@@ -67,7 +67,7 @@ func (a appliedSDN) withReserved(g firewall.Guest) []firewall.NIC {
 	return nics
 }
 
-var sdnSetName = regexp.MustCompile(`\+sdn/([\w-]+)`)
+var sdnSetName = lazyregexp.New(`\+sdn/([\w-]+)`)
 
 // addSDN completes the facts. Only the sets that a rule file mentions reach the kernel, because
 // there is one for each guest of the cluster.

@@ -3,11 +3,11 @@ package iptables
 import (
 	"crypto/sha1"
 	"encoding/base64"
-	"regexp"
 	"slices"
 	"strings"
 
 	"etcpve/agents/firewall"
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // State is what the kernel holds of the firewall.
@@ -43,11 +43,11 @@ type Chain struct {
 }
 
 // ownChain matches the names of the firewall's chains.
-var ownChain = regexp.MustCompile(`^(PVEFW-.+|GROUP-.+-(IN|OUT|FWD)|(tap|veth)\d+i\d+-(IN|OUT|OUT-ARP|OUT-PROTO))$`)
+var ownChain = lazyregexp.New(`^(PVEFW-.+|GROUP-.+-(IN|OUT|FWD)|(tap|veth)\d+i\d+-(IN|OUT|OUT-ARP|OUT-PROTO))$`)
 
 // negation matches "! -s ADDRESS", which newer versions of ebtables print where older
 // ones have "-s ! ADDRESS".
-var negation = regexp.MustCompile(` ! (--?[a-z][a-z-]*) `)
+var negation = lazyregexp.New(` ! (--?[a-z][a-z-]*) `)
 
 // parseTables reads what iptables-save or ebtables-save print.
 func parseTables(family firewall.Family, text string) map[Key]Table {

@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"net/netip"
 	"os"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"etcpve/agents/kit/history"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/firewall"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
@@ -156,7 +156,7 @@ func (s scope) log(needs []method.Need) method.Method {
 }
 
 // logged is a line of the log: a VMID, or 0, the level, the chain and the time come first.
-var logged = regexp.MustCompile(`^(\d+) \d+ \S+ (\d\d/\w{3}/\d{4}:\d\d:\d\d:\d\d [+-]\d{4}) `)
+var logged = lazyregexp.New(`^(\d+) \d+ \S+ (\d\d/\w{3}/\d{4}:\d\d:\d\d:\d\d [+-]\d{4}) `)
 
 func (s scope) showLog(_ context.Context, c *method.Call) (any, error) {
 	f, err := os.Open(s.Log)

@@ -3,11 +3,11 @@ package scenario
 import (
 	"fmt"
 	"net/netip"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"etcpve/agents/firewall"
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // A Test is a packet, and what should become of it.
@@ -42,10 +42,10 @@ var fields = map[string]func(*Test) *string{
 	"flags":   func(t *Test) *string { return &t.Flags },
 }
 
-var fieldForm = regexp.MustCompile(`^\s*([a-z]+)\s*=>\s*(?:'([^']*)'|"([^"]*)"|([\w.:/-]+))\s*(?:,|$)`)
+var fieldForm = lazyregexp.New(`^\s*([a-z]+)\s*=>\s*(?:'([^']*)'|"([^"]*)"|([\w.:/-]+))\s*(?:,|$)`)
 
 // remark is what may follow a test.
-var remark = regexp.MustCompile(`\}\s*#.*$`)
+var remark = lazyregexp.New(`\}\s*#.*$`)
 
 // parseTests reads the file of tests. A test may go on over several lines.
 func parseTests(content string) (tests []Test, err error) {

@@ -5,10 +5,10 @@ package trace
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 
 	"etcpve/agents/firewall"
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // A Zone is where a packet begins or ends.
@@ -34,8 +34,8 @@ var places = map[string]Zone{
 }
 
 var (
-	guestForm = regexp.MustCompile(`^(vm|ct)(\d{1,9})(?:i(\d{1,2}))?$`)
-	portForm  = regexp.MustCompile(`^([^/\s]+)/(\S+)$`)
+	guestForm = lazyregexp.New(`^(vm|ct)(\d{1,9})(?:i(\d{1,2}))?$`)
+	portForm  = lazyregexp.New(`^([^/\s]+)/(\S+)$`)
 )
 
 // Zone finds a zone by its name: host, outside, nfvm, vm100, vm100i1, ct200,

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"time"
 
@@ -17,6 +16,7 @@ import (
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -103,7 +103,7 @@ func (f Files) RefuseHeldElsewhere(ctx context.Context, vmid uint32) error {
 }
 
 // owners finds the guests for which the volumes of a configuration were made.
-var owners = regexp.MustCompile(`[:/](?:vm|subvol)-(\d+)-`)
+var owners = lazyregexp.New(`[:/](?:vm|subvol)-(\d+)-`)
 
 // whyStray says where a stray runs that has one of this guest's volumes open; "" if nowhere.
 func (f Files) whyStray(vmid uint32, text []byte) string {

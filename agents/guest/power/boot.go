@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -20,6 +19,7 @@ import (
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/datacenter"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/maintenance"
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/settings"
@@ -132,7 +132,7 @@ func (b *Boot) first(ctx context.Context) error {
 func (b *Boot) bootDone() bool { return b.remembered() == b.ID }
 
 // bootIDForm tells the ID of another boot from a damaged file, which is no sign of a boot.
-var bootIDForm = regexp.MustCompile(`^[\w-]+$`)
+var bootIDForm = lazyregexp.New(`^[\w-]+$`)
 
 func (b *Boot) remembered() string {
 	content, _ := os.ReadFile(b.File) // it is missing after a boot

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // A Startup is the value of "startup": when a guest starts and stops among
@@ -23,7 +23,7 @@ type Startup struct {
 	Limited bool          // false: its shutdown may take as long as usual
 }
 
-var startupForm = regexp.MustCompile(`^(?:(order|up|down)=)?(\d+)$`)
+var startupForm = lazyregexp.New(`^(?:(order|up|down)=)?(\d+)$`)
 
 // ParseStartup reads "[order=]N,up=SECONDS,down=SECONDS", each part optional.
 func ParseStartup(value string) (Startup, error) {

@@ -3,13 +3,13 @@ package snapshot
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/layout"
 )
 
@@ -45,7 +45,7 @@ func (j Work) snapshots() *Snapshots {
 
 // snapshotName is what the section of a snapshot can be called: one with another
 // name could never be read again.
-var snapshotName = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9_-]+$`)
+var snapshotName = lazyregexp.New(`^[a-zA-Z][a-zA-Z0-9_-]+$`)
 
 const maxSnapshotName = 40
 

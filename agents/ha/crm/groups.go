@@ -2,12 +2,12 @@ package crm
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 
 	"etcpve/agents/ha"
 	"etcpve/agents/ha/rules"
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // Rounds until a master tries to convert groups to rules, at first and after
@@ -128,7 +128,7 @@ func (r *round) groupsBlocked() string {
 	return ""
 }
 
-var versionForm = regexp.MustCompile(`^(\d+)\.(\d+)[.-](\d+)(?:~(\d+))?`)
+var versionForm = lazyregexp.New(`^(\d+)\.(\d+)[.-](\d+)(?:~(\d+))?`)
 
 // knowsRules reports whether a version is versionWithRules or later.
 func knowsRules(version string) bool {

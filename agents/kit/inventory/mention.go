@@ -3,11 +3,11 @@ package inventory
 import (
 	"maps"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
@@ -83,7 +83,7 @@ func Identities(c *guest.Config) map[string]string {
 	return all
 }
 
-var namedAfter = regexp.MustCompile(`[:/](?:vm|base|subvol|basevol)-(\d+)-[^/]*$|[:/](\d+)/[^/]+\.(?:raw|qcow2|vmdk|subvol)$`)
+var namedAfter = lazyregexp.New(`[:/](?:vm|base|subvol|basevol)-(\d+)-[^/]*$|[:/](\d+)/[^/]+\.(?:raw|qcow2|vmdk|subvol)$`)
 
 // NamedAfter returns the VMID in the name of a volume or of its file, and 0 if there is none.
 func NamedAfter(volume string) uint32 {

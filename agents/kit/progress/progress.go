@@ -5,13 +5,13 @@ package progress
 import (
 	"fmt"
 	"io"
-	"regexp"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"etcpve/agents/kit/sparse"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/render"
 )
 
@@ -119,7 +119,7 @@ func (r Report) String() string {
 		render.Percentage(float64(r.Done)/float64(r.Total)), render.Duration(r.Took.Seconds()))
 }
 
-var line = regexp.MustCompile(`^(?:(.+): )?transferred [0-9.]+ [KMGTP]?i?B of ([0-9.]+) ([KMGTP]?)i?B \(([0-9.]+)%\) in ((?:[0-9]+[wdhms] ?)+)$`)
+var line = lazyregexp.New(`^(?:(.+): )?transferred [0-9.]+ [KMGTP]?i?B of ([0-9.]+) ([KMGTP]?)i?B \(([0-9.]+)%\) in ((?:[0-9]+[wdhms] ?)+)$`)
 
 // Read reads a line; ok is false for any other one. What it rounds is not exact.
 func Read(text string) (r Report, ok bool) {

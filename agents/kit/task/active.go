@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"etcpve/agents/kit/host"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/upid"
 	"etcpve/cfs/layout/statefile"
 )
@@ -35,7 +35,7 @@ func (e entry) String() string {
 	return fmt.Sprintf("%s 1 %08X %s", e.id, e.end, e.status)
 }
 
-var activeLine = regexp.MustCompile(`^(\S+) [01](?: ([0-9A-Za-z]{8})(?: (\S.*))?)?$`)
+var activeLine = lazyregexp.New(`^(\S+) [01](?: ([0-9A-Za-z]{8})(?: (\S.*))?)?$`)
 
 // readActive reads the file "active", without the running tasks whose processes have died.
 func (a *Agent) readActive() (all []entry) {

@@ -8,12 +8,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"etcpve/agents/kit/wait"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/upid"
 	"etcpve/cfs/layout/treefile"
 )
@@ -31,7 +31,7 @@ func Recent(tree, node string) (all []File, err error) {
 }
 
 // indexLine is a line of the index of logs; see appendIndex.
-var indexLine = regexp.MustCompile(`^(\S+)(?:\s([0-9A-Za-z]{8})(?:\s(\S.*))?)?$`)
+var indexLine = lazyregexp.New(`^(\S+)(?:\s([0-9A-Za-z]{8})(?:\s(\S.*))?)?$`)
 
 // History returns the tasks that have ended on this node, the last one first.
 func History(logs string) (all []File, err error) {

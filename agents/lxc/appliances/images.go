@@ -7,13 +7,13 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/lxc/template"
 	"etcpve/agents/storage"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/tasks"
 )
@@ -43,7 +43,7 @@ func (s Store) images(c storage.Catalog, logs string) []method.Method {
 	}
 }
 
-var strange = regexp.MustCompile(`[^a-zA-Z0-9_.-]+`)
+var strange = lazyregexp.New(`[^a-zA-Z0-9_.-]+`)
 
 // pull fetches an image into a storage, and says what it does.
 func (s Store) pull(ctx context.Context, c storage.Catalog, id, reference, name string, say func(format string, args ...any)) error {

@@ -3,12 +3,12 @@ package appliances
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"runtime"
 	"slices"
 	"strconv"
 	"strings"
 
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/schema"
 )
 
@@ -35,7 +35,7 @@ func byShortName(all []Appliance) map[string]Appliance {
 	return newest
 }
 
-var digits = regexp.MustCompile(`\d+`)
+var digits = lazyregexp.New(`\d+`)
 
 func versionNumbers(version string) (numbers []int) {
 	for _, part := range digits.FindAllString(version, -1) {

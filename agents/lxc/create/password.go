@@ -1,13 +1,13 @@
 package create
 
 import (
-	"regexp"
-
 	"github.com/go-crypt/crypt/algorithm/shacrypt"
+
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // hashed is what is a hash already, of any of the schemes that roots know.
-var hashed = regexp.MustCompile(`^\$(?:1|2[axy]?|5|6|y)\$[^:\s]+\$[^:\s]+$`)
+var hashed = lazyregexp.New(`^\$(?:1|2[axy]?|5|6|y)\$[^:\s]+\$[^:\s]+$`)
 
 // rounds are those of a hash that does not name them.
 const rounds = 5000

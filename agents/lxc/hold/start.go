@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
@@ -19,6 +18,7 @@ import (
 
 	"etcpve/agents/lxc/inside"
 	"etcpve/agents/lxc/setup"
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // startPoll is how often a container that starts is looked at.
@@ -377,7 +377,7 @@ func (o Order) Finish() error {
 }
 
 // outcome is what liblxc says of a first program that did not end with status 0.
-var outcome = regexp.MustCompile(`Child <\d+> ended on (error|signal) [^(\n]*\((\d+)\)`)
+var outcome = lazyregexp.New(`Child <\d+> ended on (error|signal) [^(\n]*\((\d+)\)`)
 
 // failure is how the first program failed, "" if it did not. To the processes outside, a
 // container that switches itself off looks as if SIGINT had ended it.

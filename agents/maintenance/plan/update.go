@@ -2,11 +2,11 @@ package plan
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/maintenance"
 )
 
@@ -27,8 +27,8 @@ const rememberedUpdates = 100
 // A node is drained before it installs a kernel or microcode, which need a reboot, or a QEMU, which
 // its VMs use only after a migration.
 var (
-	bootPackage = regexp.MustCompile(`^(linux-image-.*|.*-microcode)$`)
-	qemuPackage = regexp.MustCompile(`^qemu-system-(x86|arm)$`)
+	bootPackage = lazyregexp.New(`^(linux-image-.*|.*-microcode)$`)
+	qemuPackage = lazyregexp.New(`^qemu-system-(x86|arm)$`)
 )
 
 // Remaining returns the nodes that the update has yet to finish, in their order. Once its last node has

@@ -2,10 +2,11 @@ package forwardpolicy
 
 import (
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // A Table is the filter table of one IP version.
@@ -26,7 +27,7 @@ type match struct {
 	isNegated     bool
 }
 
-var word = regexp.MustCompile(`"(\\.|[^"\\])*"|\S+`)
+var word = lazyregexp.New(`"(\\.|[^"\\])*"|\S+`)
 
 // Parse reads the output of iptables -S. SeesBridged says whether bridged packets pass the table too.
 func Parse(listing string, seesBridged bool) Table {

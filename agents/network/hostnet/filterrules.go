@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strings"
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/network/links/spec"
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // RuleCounts has the number of packet filter rules for IPv4 and IPv6 that name each interface.
@@ -28,9 +28,9 @@ func (counts RuleCounts) Of(name string) (n int) {
 
 var (
 	// ruleInterfaces matches the interface, or set of interfaces, in a rule of iptables or nft.
-	ruleInterfaces = regexp.MustCompile(`\s(?:-[io]|[io]if(?:name)?(?: !=)?) (\{[^}]*\}|\S+)`)
+	ruleInterfaces = lazyregexp.New(`\s(?:-[io]|[io]if(?:name)?(?: !=)?) (\{[^}]*\}|\S+)`)
 	// sdnChain matches a line that is or begins a chain of the SDN, which follows the uplink by itself.
-	sdnChain = regexp.MustCompile(`^\s*(-A|chain) ETCPVE-SDN-`)
+	sdnChain = lazyregexp.New(`^\s*(-A|chain) ETCPVE-SDN-`)
 )
 
 // CountFilterRules reads the kernel's rules with the programs that the machine has.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -19,6 +18,7 @@ import (
 	"etcpve/agents/network/links/ovs"
 	"etcpve/agents/network/links/plan"
 	"etcpve/agents/network/links/spec"
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // An applier takes the steps of the plans of one Set.
@@ -134,8 +134,8 @@ func (a *applier) mayNeedItsLink(step Step) bool {
 
 // What ip(8) and route(8) say if a route or an address is already as they were to make it.
 var (
-	alreadyThere = regexp.MustCompile(`(RTNETLINK answers|SIOCADDRT|SIOCSIFADDR): File exists|(?i:address already assigned)`)
-	alreadyGone  = regexp.MustCompile(`(RTNETLINK answers|SIOCDELRT): No such process`)
+	alreadyThere = lazyregexp.New(`(RTNETLINK answers|SIOCADDRT|SIOCSIFADDR): File exists|(?i:address already assigned)`)
+	alreadyGone  = lazyregexp.New(`(RTNETLINK answers|SIOCDELRT): No such process`)
 )
 
 // runStep runs a command. It is no failure that its route or address has been taken care of.

@@ -3,17 +3,17 @@ package methods
 import (
 	"context"
 	"fmt"
-	"regexp"
 
 	"etcpve/agents/network/hostnet"
 	"etcpve/agents/network/links/spec"
 	"etcpve/cfs/format/interfaces"
+	"etcpve/cfs/format/lazyregexp"
 )
 
 var (
-	addsRule = regexp.MustCompile(`\s(-A|-I|--append|--insert|(add|insert) rule|allow|deny)\s`)
+	addsRule = lazyregexp.New(`\s(-A|-I|--append|--insert|(add|insert) rule|allow|deny)\s`)
 	// masquerades matches a rule whose place in its chain hardly matters.
-	masquerades = regexp.MustCompile(`(?i)\s(masquerade|snat)\b`)
+	masquerades = lazyregexp.New(`(?i)\s(masquerade|snat)\b`)
 )
 
 // checkFilterRules refuses to move the address of a port while the packet filter has rules for it that

@@ -9,13 +9,14 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/aymerick/raymond"
 	"github.com/aymerick/raymond/ast"
 	"github.com/aymerick/raymond/parser"
+
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // A Format is the kind of text that a template makes.
@@ -63,7 +64,7 @@ func (f Format) Render(source string, data map[string]any) (text string, err err
 }
 
 // closedByBrace matches a tag that a brace follows, as at the end of a JSON object.
-var closedByBrace = regexp.MustCompile(`\{\{+[^{}]*\}\}\}`)
+var closedByBrace = lazyregexp.New(`\{\{+[^{}]*\}\}\}`)
 
 // separate puts an empty string between a tag and that brace: the library would take the three
 // braces for the end of a {{{raw value}}}.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -17,13 +16,14 @@ import (
 	"etcpve/agents/qemu/live/agentchannel"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/node"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/schema"
 )
 
 // What a console shows.
 var (
-	asks  = regexp.MustCompile(`(?i)(login: |[#$] )$`)
-	fails = regexp.MustCompile(`(?i)kernel panic.*|no bootable device.*|grub rescue>|\(initramfs\)|you are in emergency mode|give root password for maintenance|dracut:/#`)
+	asks  = lazyregexp.New(`(?i)(login: |[#$] )$`)
+	fails = lazyregexp.New(`(?i)kernel panic.*|no bootable device.*|grub rescue>|\(initramfs\)|you are in emergency mode|give root password for maintenance|dracut:/#`)
 )
 
 const (
@@ -118,7 +118,7 @@ func (w *Watch) read(ctx context.Context, key string) {
 }
 
 // controls are what moves a cursor or changes colours.
-var controls = regexp.MustCompile(`\x1b\[[0-9;?]*[a-zA-Z]|\r`)
+var controls = lazyregexp.New(`\x1b\[[0-9;?]*[a-zA-Z]|\r`)
 
 // console looks at the consoles.
 func (w *Watch) console(sign string) (string, error) {

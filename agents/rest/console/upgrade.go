@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -18,6 +17,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/proxy"
 	"etcpve/agents/kit/task"
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // upgradeTask is the type of the task that has the log and the result of a package upgrade.
@@ -145,7 +145,7 @@ func (o Options) startApt(ctx context.Context, command string) error {
 	return err
 }
 
-var escapeSequence = regexp.MustCompile(`\x1b(\[[0-?]*[ -/]*[@-~]|[()].|.)`)
+var escapeSequence = lazyregexp.New(`\x1b(\[[0-?]*[ -/]*[@-~]|[()].|.)`)
 
 // visibleText is what a terminal shows of a line after progress indicators have overwritten it.
 func visibleText(line string) string {

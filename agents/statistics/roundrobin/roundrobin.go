@@ -16,7 +16,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,6 +23,7 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/sample"
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // DefaultDir is where Proxmox VE has the files.
@@ -101,7 +101,7 @@ const oddest = 5 * time.Minute
 
 // keyForm keeps names from leading anywhere else, and from being more than one
 // word of a command.
-var keyForm = regexp.MustCompile(`^[a-z0-9.-]+(/[A-Za-z0-9_][A-Za-z0-9_.-]*){1,2}$`)
+var keyForm = lazyregexp.New(`^[a-z0-9.-]+(/[A-Za-z0-9_][A-Za-z0-9_.-]*){1,2}$`)
 
 // Add takes rows that are newer than those it has. They are written by Flush.
 func (f *Files) Add(rows []sample.Row, now time.Time) {

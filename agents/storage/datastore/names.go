@@ -2,16 +2,17 @@ package datastore
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"etcpve/cfs/format/lazyregexp"
 )
 
 var (
-	validID   = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9._-]*$`)
+	validID   = lazyregexp.New(`^[A-Za-z0-9_][A-Za-z0-9._-]*$`)
 	kinds     = []string{"vm", "ct", "host"}
-	validFile = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9._-]*\.(blob|fidx|didx)$`)
+	validFile = lazyregexp.New(`^[A-Za-z0-9_][A-Za-z0-9._-]*\.(blob|fidx|didx)$`)
 )
 
 // ValidID reports whether a group, or a part of a namespace, can have a name.

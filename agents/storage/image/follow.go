@@ -7,9 +7,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // A Dependency is a file or socket without which an image cannot be opened.
@@ -69,9 +70,9 @@ func VolumeDependencies(path, format string, vmid uint32) ([]Dependency, error) 
 }
 
 var (
-	baseImage = regexp.MustCompile(`^base-.*\.(raw|qcow2|vmdk)$`)
-	guestDir  = regexp.MustCompile(`^\d+$`)
-	protocol  = regexp.MustCompile(`^[^/]*:`)
+	baseImage = lazyregexp.New(`^base-.*\.(raw|qcow2|vmdk)$`)
+	guestDir  = lazyregexp.New(`^\d+$`)
+	protocol  = lazyregexp.New(`^[^/]*:`)
 )
 
 // follow appends what an image names, and what that names in turn. Accept sees each before it is

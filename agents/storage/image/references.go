@@ -5,7 +5,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
-	"regexp"
+
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // A Reference is another file that the header of an image names, and that QEMU opens with it.
@@ -90,8 +91,8 @@ func qcow2References(f io.ReaderAt) (all []Reference, err error) {
 // These match at least what QEMU takes from a descriptor: it finds the parent anywhere, even in a
 // comment, and lets an extent span lines.
 var (
-	vmdkParent = regexp.MustCompile(`(?s)parentFileNameHint..([^"\x00]+)`)
-	vmdkExtent = regexp.MustCompile(`RW[\s\v]+[-+]?\d+[\s\v]*([A-Z]+)[\s\v]*"([^"\r\n]+)`)
+	vmdkParent = lazyregexp.New(`(?s)parentFileNameHint..([^"\x00]+)`)
+	vmdkExtent = lazyregexp.New(`RW[\s\v]+[-+]?\d+[\s\v]*([A-Z]+)[\s\v]*"([^"\r\n]+)`)
 )
 
 // vmdkReferences reads the descriptor. A sparse extent with a capacity holds its own data, and

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"etcpve/agents/kit/method"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/section"
 )
 
@@ -147,4 +147,4 @@ func suits(c *method.Call, kind string, current *section.Section) error {
 }
 
 // plainPath is what the path of a directory consists of.
-var plainPath = regexp.MustCompile(`^/[-/a-zA-Z0-9_.@]+$`)
+var plainPath = lazyregexp.New(`^/[-/a-zA-Z0-9_.@]+$`)

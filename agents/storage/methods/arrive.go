@@ -14,7 +14,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"time"
 
@@ -22,6 +21,7 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/transfer"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/tasks"
 )
@@ -51,7 +51,7 @@ func (d domain) arrivals() []method.Method {
 }
 
 // strange are signs that names should not have.
-var strange = regexp.MustCompile(`[^-a-zA-Z0-9_.]`)
+var strange = lazyregexp.New(`[^-a-zA-Z0-9_.]`)
 
 // targetVolume returns the volume for a file that arrives under a name, and where it is to be stored.
 func (d domain) targetVolume(ctx context.Context, storageID, content, name string) (id string, to destination, err error) {

@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/storage"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/schema"
 )
 
@@ -77,7 +77,7 @@ func target(line string) (string, string) {
 }
 
 // directory is a data set with the files of a container: no place for others.
-var directory = regexp.MustCompile(`/(subvol|basevol)-\d+-[^/]+$`)
+var directory = lazyregexp.New(`/(subvol|basevol)-\d+-[^/]+$`)
 
 func pool(line string) (string, string) {
 	if line = strings.TrimSpace(line); directory.MatchString(line) {

@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 
 	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/cfs/cli"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/schema"
 )
 
@@ -61,7 +61,7 @@ func (p Node) hmp(ctx context.Context, vmid uint32, line string) (said string, e
 	return said, err
 }
 
-var quit = regexp.MustCompile(`^\s*q(?:uit)?\s*$`)
+var quit = lazyregexp.New(`^\s*q(?:uit)?\s*$`)
 
 // monitor passes lines to QEMU until quit or the end of input. The monitor is
 // not held between two lines.

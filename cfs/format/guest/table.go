@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"strings"
 
-	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
@@ -24,20 +23,18 @@ var (
 	lxcKeys  = expand(lxcTable)
 )
 
-var numbered = lazyregexp.New(`^(\w+)\[0-(\d+)\]$`)
-
 // expand turns "net[0-31]" into net0 to net31.
 func expand(table schema.Keys) schema.Keys {
 	keys := schema.Keys{}
 	for name, p := range table {
-		m := numbered.FindStringSubmatch(name)
-		if m == nil {
+		series, limit, isNumbered := strings.Cut(name, "[0-")
+		if !isNumbered {
 			keys[name] = p
 			continue
 		}
-		last, _ := strconv.Atoi(m[2])
+		last, _ := strconv.Atoi(strings.TrimSuffix(limit, "]"))
 		for i := 0; i <= last; i++ {
-			keys[m[1]+strconv.Itoa(i)] = p
+			keys[series+strconv.Itoa(i)] = p
 		}
 	}
 	return keys

@@ -1,15 +1,16 @@
 package merge
 
 import (
-	"regexp"
 	"strings"
+
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // rulesKey is the list of firewall rules in a section of a firewall file.
 const rulesKey = "rules"
 
 // blockingRule matches an enabled rule that drops or rejects, with or without a macro.
-var blockingRule = regexp.MustCompile(`(?i)^\s*\w+\s+(\S+\()?(DROP|REJECT)\b`)
+var blockingRule = lazyregexp.New(`(?i)^\s*\w+\s+(\S+\()?(DROP|REJECT)\b`)
 
 // judgeRule decides about a firewall rule that both sides have changed. A new comment does not bring
 // back a rule that was changed or removed. Other edits bring a removed rule back only if it blocks traffic.

@@ -3,7 +3,6 @@
 package redact
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/hostfiles"
 	"etcpve/cfs/format/interfaces"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/secret"
 	"etcpve/cfs/format/section"
@@ -39,8 +39,8 @@ func isInterfaces(path string) bool {
 }
 
 var (
-	urlWithPath    = regexp.MustCompile(`://[^/]*/.`)
-	secretTemplate = regexp.MustCompile(`{{[^}]*\bsecrets\.`)
+	urlWithPath    = lazyregexp.New(`://[^/]*/.`)
+	secretTemplate = lazyregexp.New(`{{[^}]*\bsecrets\.`)
 )
 
 // mayHaveTokenInPath reports whether the URL of a webhook has a path, in which most chat services

@@ -1,11 +1,11 @@
 package redact
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/secret"
 )
 
@@ -13,7 +13,7 @@ import (
 var environmentKeys = []string{"env", "lxc.environment", "lxc.environment.runtime"}
 
 // secretName goes by the name, because no schema knows the variables of an application.
-var secretName = regexp.MustCompile(`(?i)passw|passphrase|secret|token|credential|apikey|(^|_)(pass|key)($|_)|_pwd$`)
+var secretName = lazyregexp.New(`(?i)passw|passphrase|secret|token|credential|apikey|(^|_)(pass|key)($|_)|_pwd$`)
 
 // VariableName returns the name of the variable that a container's setting sets, or "".
 func VariableName(r guest.Raw) string {

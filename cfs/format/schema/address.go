@@ -2,8 +2,9 @@ package schema
 
 import (
 	"net/netip"
-	"regexp"
 	"strings"
+
+	"etcpve/cfs/format/lazyregexp"
 )
 
 func ipv4(value string) error {
@@ -81,8 +82,8 @@ func isPrefix(value string, four bool) bool {
 }
 
 var (
-	label     = regexp.MustCompile(`\A(?:[a-zA-Z0-9](?:[a-zA-Z0-9-]*[a-zA-Z0-9])?)\z`)
-	aliasForm = regexp.MustCompile(`\A((dc|guest)/)?[A-Za-z][A-Za-z0-9_-]+\z`)
+	label     = lazyregexp.New(`\A(?:[a-zA-Z0-9](?:[a-zA-Z0-9-]*[a-zA-Z0-9])?)\z`)
+	aliasForm = lazyregexp.New(`\A((dc|guest)/)?[A-Za-z][A-Za-z0-9_-]+\z`)
 )
 
 func dnsName(value string) error {

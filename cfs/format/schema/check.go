@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"unicode/utf8"
+
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // Check says whether value may be set. The error is an *Error.
@@ -64,8 +66,8 @@ func checkType(kind, value string) *Error {
 }
 
 var (
-	integerForm = regexp.MustCompile(`^[+-]?\d+$`)
-	numberForm  = regexp.MustCompile(`^[+-]?(\d+\.?\d*|\.\d+)$`)
+	integerForm = lazyregexp.New(`^[+-]?\d+$`)
+	numberForm  = lazyregexp.New(`^[+-]?(\d+\.?\d*|\.\d+)$`)
 )
 
 func (p *Property) checkLimits(value string) *Error {
@@ -143,7 +145,7 @@ func compile(perl string) *regexp.Regexp {
 	text = strings.ReplaceAll(text, `\0`, `\x00`)
 	re, err := regexp.Compile(`^(?:` + text + `)$`)
 	if err != nil {
-		return anything
+		return regexp.MustCompile("")
 	}
 	return re
 }
@@ -163,10 +165,7 @@ func lazily(perl string) func() *regexp.Regexp {
 	return sync.OnceValue(func() *regexp.Regexp { return compile(perl) })
 }
 
-var (
-	perlFlags = regexp.MustCompile(`\(\?\^[a-z]*:`)
-	anything  = regexp.MustCompile(``)
-)
+var perlFlags = lazyregexp.New(`\(\?\^[a-z]*:`)
 
 // check applies a named format or the keys of a property string.
 func (f Format) check(path, value string) *Error {

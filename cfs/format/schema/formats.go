@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // A check refuses a value by returning an *Error, whose message ends with a
@@ -246,7 +248,7 @@ func hotplug(value string) error {
 	return nil
 }
 
-var dots = regexp.MustCompile(`(\A|/)\.\.?(/|\z)`)
+var dots = lazyregexp.New(`(\A|/)\.\.?(/|\z)`)
 
 func mountPath(value string) error {
 	if dots.MatchString(value) {

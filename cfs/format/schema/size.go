@@ -2,11 +2,12 @@ package schema
 
 import (
 	"math"
-	"regexp"
 	"strconv"
+
+	"etcpve/cfs/format/lazyregexp"
 )
 
-var sizeForm = regexp.MustCompile(`^(\d+(?:\.\d+)?)([KMGT])?$`)
+var sizeForm = lazyregexp.New(`^(\d+(?:\.\d+)?)([KMGT])?$`)
 
 // ParseSize reads a disk size: a number of bytes, or of K, M, G or T in
 // powers of 1024.

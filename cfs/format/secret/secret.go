@@ -6,9 +6,10 @@
 package secret
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // Mask replaces a secret in a message.
@@ -24,10 +25,10 @@ func IsKey(key string) bool {
 }
 
 // userinfo matches the credentials in a URL, up to the last @ before the path.
-var userinfo = regexp.MustCompile(`://([^/\s]+)@`)
+var userinfo = lazyregexp.New(`://([^/\s]+)@`)
 
 // query matches the query of a URL, which holds the signature of a signed download link.
-var query = regexp.MustCompile(`(://[^\s?"']+\?)([^\s"']+)`)
+var query = lazyregexp.New(`(://[^\s?"']+\?)([^\s"']+)`)
 
 // MaskURLs replaces the credentials and the query of every URL in a message.
 func MaskURLs(message string) string {
@@ -66,7 +67,7 @@ func Parts(key, value string) (parts []string) {
 }
 
 // setting splits a line of any configuration format, even a malformed one, into key and value.
-var setting = regexp.MustCompile(`^\s*([\w-]+)[\s:=]*(.*?)\s*$`)
+var setting = lazyregexp.New(`^\s*([\w-]+)[\s:=]*(.*?)\s*$`)
 
 // MaskLine removes the secrets of a configuration line from a message about that line.
 func MaskLine(message, line string) string {

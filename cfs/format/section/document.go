@@ -17,19 +17,19 @@ package section
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/text"
 )
 
 var (
-	headerForm   = regexp.MustCompile(`^[\s\x{feff}]*([^\s\x{feff}]\S*):\s*(\S+)\s*$`)
-	bareForm     = regexp.MustCompile(`^(\S+)\s*$`)
-	propertyForm = regexp.MustCompile(`^\s+(\S+)(?:\s+(.*\S))?\s*$`)
-	commentForm  = regexp.MustCompile(`^\s*#`)
+	headerForm   = lazyregexp.New(`^[\s\x{feff}]*([^\s\x{feff}]\S*):\s*(\S+)\s*$`)
+	bareForm     = lazyregexp.New(`^(\S+)\s*$`)
+	propertyForm = lazyregexp.New(`^\s+(\S+)(?:\s+(.*\S))?\s*$`)
+	commentForm  = lazyregexp.New(`^\s*#`)
 )
 
 // A Document is a sectioned file as it was written.

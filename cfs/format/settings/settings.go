@@ -8,16 +8,16 @@ package settings
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/noeffect"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/text"
 )
 
-var form = regexp.MustCompile(`^\s*([^\s:]+):\s*(.*?)\s*$`)
+var form = lazyregexp.New(`^\s*([^\s:]+):\s*(.*?)\s*$`)
 
 // A Document is such a file as it was written.
 type Document struct {

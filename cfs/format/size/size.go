@@ -6,13 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
-	"regexp"
 	"strings"
+
+	"etcpve/cfs/format/lazyregexp"
 )
 
 var (
 	units  = map[string]uint{"b": 0, "kb": 10, "mb": 20, "gb": 30, "tb": 40, "pb": 50}
-	number = regexp.MustCompile(`^(\d+\.?\d*|\.\d+)$`)
+	number = lazyregexp.New(`^(\d+\.?\d*|\.\d+)$`)
 )
 
 // longest number that is converted: far beyond any disk, and short enough to

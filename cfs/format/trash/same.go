@@ -3,12 +3,12 @@ package trash
 import (
 	"cmp"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/layout"
 )
 
@@ -144,7 +144,7 @@ func repeatsSettings(was, is *guest.Config) bool {
 }
 
 // ownedName finds the VMID in the name of a guest's volume: its directory, or its prefix.
-var ownedName = regexp.MustCompile(`[:/](\d+)/[^/]+$|[:/](?:vm|base|subvol|basevol)-(\d+)-[^/]+$`)
+var ownedName = lazyregexp.New(`[:/](\d+)/[^/]+$|[:/](?:vm|base|subvol|basevol)-(\d+)-[^/]+$`)
 
 // OwnerOf returns the VMID that a volume is named after, or 0.
 func OwnerOf(volume string) uint32 {

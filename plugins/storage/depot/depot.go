@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/datastore/blob"
 	"etcpve/agents/storage/series"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/user"
 )
 
@@ -31,7 +31,7 @@ var _ interface {
 } = Depot{}
 
 // name is the form of volume names: type, group and time.
-var name = regexp.MustCompile(`^backup/((vm|ct|host)/([A-Za-z0-9_][A-Za-z0-9._\-]*)/\d{4}-\d{2}-\d{2}T\d{2}:\d{2}:\d{2}Z)$`)
+var name = lazyregexp.New(`^backup/((vm|ct|host)/([A-Za-z0-9_][A-Za-z0-9._\-]*)/\d{4}-\d{2}-\d{2}T\d{2}:\d{2}:\d{2}Z)$`)
 
 // Parse understands a volume name.
 func Parse(text string) (storage.Volume, error) {

@@ -13,13 +13,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/plugins/storage/target"
 )
 
@@ -40,7 +40,7 @@ var _ interface {
 	storage.Featured
 } = Plugin{}
 
-var name = regexp.MustCompile(`^\d+\.\d+\.\d+\.([^\s/]+)$`)
+var name = lazyregexp.New(`^\d+\.\d+\.\d+\.([^\s/]+)$`)
 
 // Path returns the device of a LUN.
 func (p Plugin) Path(_ *storage.Config, v storage.Volume, snapshot string) (string, error) {

@@ -6,12 +6,12 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/plugins/storage/target"
 )
 
@@ -33,7 +33,7 @@ var _ interface {
 	storage.Featured
 } = Plugin{}
 
-var name = regexp.MustCompile(`^lun(\d{1,5})$`)
+var name = lazyregexp.New(`^lun(\d{1,5})$`)
 
 // Path returns the address of a LUN, as QEMU and libiscsi write it.
 func (p Plugin) Path(c *storage.Config, v storage.Volume, snapshot string) (string, error) {
@@ -106,7 +106,7 @@ func (p Plugin) ls(ctx context.Context, c *storage.Config) (out []byte, err erro
 const mostLUNs = 256
 
 // disk is a line that iscsi-ls prints below a target's.
-var disk = regexp.MustCompile(`^Lun:(\d+)\s+Type:DIRECT_ACCESS`)
+var disk = lazyregexp.New(`^Lun:(\d+)\s+Type:DIRECT_ACCESS`)
 
 // luns finds the disks of a target in what iscsi-ls prints.
 func luns(text, target string) (found []string) {

@@ -8,12 +8,12 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"etcpve/agents/storage"
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // port is that of iSCSI.
@@ -83,7 +83,7 @@ var errFixed = errors.New("can't allocate or free space in iscsi storage")
 
 // LUNs are the volumes of a type whose names have a form. What the first group
 // of the form finds identifies one.
-type LUNs struct{ Form *regexp.Regexp }
+type LUNs struct{ Form *lazyregexp.Regexp }
 
 // Parse understands a volume name.
 func (l LUNs) Parse(text string) (storage.Volume, error) {

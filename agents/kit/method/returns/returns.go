@@ -5,10 +5,10 @@ package returns
 import (
 	_ "embed"
 	"path"
-	"regexp"
 	"strings"
 
 	"etcpve/agents/kit/method"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/schema"
 )
 
@@ -50,7 +50,7 @@ func shape(m *method.Method) string {
 	return "null"
 }
 
-var token = regexp.MustCompile(`[][{}:+]|[\w.-]+`)
+var token = lazyregexp.New(`[][{}:+]|[\w.-]+`)
 
 // A parser reads one shape.
 type parser struct {

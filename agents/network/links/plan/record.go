@@ -2,11 +2,11 @@ package plan
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 
 	"etcpve/agents/network/links/option"
 	"etcpve/agents/network/links/spec"
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // A Record is what an owner has created or adopted. While steps are applied it has both the old and
@@ -186,7 +186,7 @@ func (p *planner) beginIntent() {
 }
 
 // addsRule matches a command that adds a routing rule. Running it again would add a second one.
-var addsRule = regexp.MustCompile(`^(\S*/)?ip(\s+-\S+(\s+inet6?)?)*\s+(ru|rule)\s+add\s[^$;&]*$`)
+var addsRule = lazyregexp.New(`^(\S*/)?ip(\s+-\S+(\s+inet6?)?)*\s+(ru|rule)\s+add\s[^$;&]*$`)
 
 // inheritRules counts the commands for routing rules as run that move unchanged with a link's addresses.
 func (p *planner) inheritRules() {

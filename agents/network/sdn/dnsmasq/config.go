@@ -9,11 +9,11 @@ import (
 	"maps"
 	"net"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
 	"etcpve/agents/network/sdn/generate"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/sdn"
 )
 
@@ -26,7 +26,7 @@ type Config struct {
 }
 
 // hostName matches what can be written into a hosts file. People can edit the IPAM's file.
-var hostName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?$`)
+var hostName = lazyregexp.New(`^[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?$`)
 
 // leaseTime is how long an address is leased. Guests renew it, and so learn of changes, after half of that.
 const leaseTime = "1h"

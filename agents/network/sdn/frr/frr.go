@@ -11,12 +11,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"etcpve/agents/kit/host"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/layout"
 )
 
@@ -46,10 +46,10 @@ type Config struct {
 
 // proxmoxOnly matches a command that only Proxmox VE's build of FRR has. Without it, FRR imports the
 // routes of a VNI from any AS, which serves the same purpose.
-var proxmoxOnly = regexp.MustCompile(`(?m)^ +autort as \d+\n`)
+var proxmoxOnly = lazyregexp.New(`(?m)^ +autort as \d+\n`)
 
 // routerLine finds the protocols of frr.conf.local, whose daemons have to run too.
-var routerLine = regexp.MustCompile(`(?m)^router (bgp|ospf6|ospf|isis|ripng|rip|eigrp|babel)\b`)
+var routerLine = lazyregexp.New(`(?m)^router (bgp|ospf6|ospf|isis|ripng|rip|eigrp|babel)\b`)
 
 // loadable returns the text for Debian's FRR, and all daemons that it needs in the order of their start.
 func (c Config) loadable() (text string, daemons []string) {

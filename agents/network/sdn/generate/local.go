@@ -3,15 +3,16 @@ package generate
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
+
+	"etcpve/cfs/format/lazyregexp"
 )
 
 var (
-	blockStart   = regexp.MustCompile(`^(router|vrf|interface) `)
-	routeMapLine = regexp.MustCompile(`^route-map (\S+) (permit|deny) \d+`)
-	listLine     = regexp.MustCompile(`^(bgp community-list |(access-list|ip prefix-list|ipv6 prefix-list) \S+ seq \d+ )`)
+	blockStart   = lazyregexp.New(`^(router|vrf|interface) `)
+	routeMapLine = lazyregexp.New(`^route-map (\S+) (permit|deny) \d+`)
+	listLine     = lazyregexp.New(`^(bgp community-list |(access-list|ip prefix-list|ipv6 prefix-list) \S+ seq \d+ )`)
 )
 
 // A localMerger reads frr.conf.local line by line.

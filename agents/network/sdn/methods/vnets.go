@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"regexp"
 
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/interfaces"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/view"
@@ -93,7 +93,7 @@ func (d domain) placeVNet(edit change) change {
 	}
 }
 
-var usualBridgeName = regexp.MustCompile(`^(vmbr|bond)\d+$`)
+var usualBridgeName = lazyregexp.New(`^(vmbr|bond)\d+$`)
 
 // isHostInterface reports whether a name is, or may well be, that of an interface of some node.
 func (d domain) isHostInterface(name string) (bool, error) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 
@@ -14,13 +13,14 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/network/netdump"
 	"etcpve/agents/network/sdn/probe"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/sdn"
 )
 
 var (
-	guestPort = regexp.MustCompile(`^(?:tap|veth|fwpr)(\d+)[ip](\d+)$`)
+	guestPort = lazyregexp.New(`^(?:tap|veth|fwpr)(\d+)[ip](\d+)$`)
 	// generatedBridge matches the bridges that exist only for the sake of a guest, a tag or a zone.
-	generatedBridge = regexp.MustCompile(`^(fwbr\d+i\d+|.+v\d+|(z|vrfbr)_.+)$`)
+	generatedBridge = lazyregexp.New(`^(fwbr\d+i\d+|.+v\d+|(z|vrfbr)_.+)$`)
 )
 
 func (d Domain) bridges(_ context.Context, c *method.Call) (any, error) {

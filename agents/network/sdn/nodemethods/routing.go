@@ -6,13 +6,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"etcpve/agents/kit/method"
 	"etcpve/agents/network/sdn/generate"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/sdn"
 )
 
@@ -78,7 +78,7 @@ func (d Domain) ipVRF(ctx context.Context, c *method.Call) (any, error) {
 }
 
 // macIPRoute matches an EVPN route of type 2 that has an IP address.
-var macIPRoute = regexp.MustCompile(`^\[2\]:\[\d+\]:\[48\]:\[([0-9a-f:]+)\]:\[\d+\]:\[([0-9a-f:.]+)\]`)
+var macIPRoute = lazyregexp.New(`^\[2\]:\[\d+\]:\[48\]:\[([0-9a-f:]+)\]:\[\d+\]:\[([0-9a-f:.]+)\]`)
 
 func (d Domain) macVRF(ctx context.Context, c *method.Call) (any, error) {
 	a, err := d.applied()

@@ -11,7 +11,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"regexp"
 	"time"
 
 	"etcpve/agents/kit/confine"
@@ -19,6 +18,7 @@ import (
 	"etcpve/agents/kit/spill"
 	"etcpve/agents/qemu/archive/blockserver"
 	"etcpve/agents/storage/filerestore"
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // Default is where contrib/guest/make-initrd leaves the guest's kernel and initrd, unless told.
@@ -123,7 +123,7 @@ func (g *Guest) end() {
 
 // diskName is what devices of backups are called. Others could mean something to QEMU, and a
 // longer one is no serial number.
-var diskName = regexp.MustCompile(`^[a-z0-9-]{1,20}$`)
+var diskName = lazyregexp.New(`^[a-z0-9-]{1,20}$`)
 
 // start starts a guest with disks. What it writes to them goes with it.
 func (g *Guest) start(ctx context.Context, cancel func(), open filerestore.Opener) (*session, error) {

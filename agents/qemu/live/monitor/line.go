@@ -6,8 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"regexp"
 	"strings"
+
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // Line has QEMU carry out a line as people write it, and returns what it says, with the
@@ -39,11 +40,11 @@ func (m *Monitor) Line(ctx context.Context, line string) (said string, err error
 
 var (
 	// writesFile matches the commands, all root's, that can take their output file as a descriptor.
-	writesFile = regexp.MustCompile(`^(\s*(?:screendump|dump-guest-memory)(?:\s+-\w+)*\s+)(/\S+)(.*)$`)
-	setName    = regexp.MustCompile(fdsetPrefix + `\d+`)
+	writesFile = lazyregexp.New(`^(\s*(?:screendump|dump-guest-memory)(?:\s+-\w+)*\s+)(/\S+)(.*)$`)
+	setName    = lazyregexp.New(fdsetPrefix + `\d+`)
 )
 
-var keyNames = regexp.MustCompile(`^[a-zA-Z0-9_]+(?:-[a-zA-Z0-9_]+)*$`)
+var keyNames = lazyregexp.New(`^[a-zA-Z0-9_]+(?:-[a-zA-Z0-9_]+)*$`)
 
 // Press presses keys together, by QEMU's names: ctrl-alt-delete.
 func (m *Monitor) Press(ctx context.Context, keys string) error {

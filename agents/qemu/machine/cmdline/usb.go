@@ -2,12 +2,12 @@ package cmdline
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"etcpve/agents/qemu/machine/config"
 	"etcpve/agents/qemu/machine/qdev"
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // usb adds the controllers that the tablet and the configured devices need.
@@ -123,8 +123,8 @@ func USBOf(g Guest, h Host, key string) (USB, error) {
 }
 
 var (
-	usbProduct = regexp.MustCompile(`^(?:0x)?([0-9A-Fa-f]{4}):(?:0x)?([0-9A-Fa-f]{4})$`)
-	usbPort    = regexp.MustCompile(`^(\d+)-(\d+(?:\.\d+)*)$`)
+	usbProduct = lazyregexp.New(`^(?:0x)?([0-9A-Fa-f]{4}):(?:0x)?([0-9A-Fa-f]{4})$`)
+	usbPort    = lazyregexp.New(`^(\d+)-(\d+(?:\.\d+)*)$`)
 )
 
 func (b *builder) usbDevice(key string) (u USB, err error) {

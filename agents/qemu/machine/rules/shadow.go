@@ -4,11 +4,12 @@ import (
 	"bytes"
 	"crypto/rand"
 	"crypto/sha256"
-	"regexp"
+
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // hashed is what is a hash already, of any of the schemes in use.
-var hashed = regexp.MustCompile(`^\$(?:[156]|2[ay])(?:\$.+){2}`)
+var hashed = lazyregexp.New(`^\$(?:[156]|2[ay])(?:\$.+){2}`)
 
 // isHash reports whether a text is a hash and no password.
 func isHash(text string) bool { return hashed.MatchString(text) }

@@ -13,12 +13,12 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 
 	"etcpve/agents/qemu/machine/config"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // A Node is what the data takes from the node where the guest says nothing.
@@ -225,7 +225,7 @@ func (g guestData) userData() []byte {
 }
 
 // plainForm is what YAML reads as a string without quotes, whatever it says.
-var plainForm = regexp.MustCompile(`^[A-Za-z$/][^:#\x00-\x1f\x7f]*$`)
+var plainForm = lazyregexp.New(`^[A-Za-z$/][^:#\x00-\x1f\x7f]*$`)
 
 // scalar writes a string for YAML, as it is where it can be, else like JSON. A YAML library would quote
 // differently, and other bytes make a new instance, for which cloud-init replaces the guest's host keys.

@@ -6,18 +6,18 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"etcpve/agents/kit/host"
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // vfio is the driver through which QEMU uses a device.
 const vfio = "vfio-pci"
 
 // pciAddress matches the name of a PCI function in sysfs.
-var pciAddress = regexp.MustCompile(`^[0-9a-f]{4,}:[0-9a-f]{2}:[0-9a-f]{2}\.[0-7]$`)
+var pciAddress = lazyregexp.New(`^[0-9a-f]{4,}:[0-9a-f]{2}:[0-9a-f]{2}\.[0-7]$`)
 
 // path returns a file in the directory of a function.
 func (n Node) path(function, name string) string {

@@ -11,12 +11,12 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/machine/cmdline"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/layout/statefile"
 )
 
@@ -158,7 +158,7 @@ func (n Node) reserve(ctx context.Context, l *ledger, vmid uint32, requests []cm
 }
 
 // hostArgument finds the address in the argument of -device.
-var hostArgument = regexp.MustCompile(`^vfio-pci[^,]*,(?:.*,)?host=([0-9a-fA-F:.]+)`)
+var hostArgument = lazyregexp.New(`^vfio-pci[^,]*,(?:.*,)?host=([0-9a-fA-F:.]+)`)
 
 // fromArguments returns the devices on the command lines of QEMUs. Those in a VM's args, and those of
 // a VM that an earlier release started, are not in the ledger.
