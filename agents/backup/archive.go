@@ -191,10 +191,7 @@ func removeOrphanedLabel(archive string) {
 // packed lets the content of a file go through the program that compresses it.
 func (o options) packed(ctx context.Context, f *os.File, fill func(io.Writer) error) error {
 	if o.frames > 0 {
-		out, err := seekable.NewWriter(&writeBehind{file: f}, o.frames)
-		if err != nil {
-			return err
-		}
+		out := seekable.NewWriter(&writeBehind{file: f}, o.frames)
 		return cmp.Or(fill(out), out.Close())
 	}
 	if o.packer == nil {

@@ -10,10 +10,7 @@ import (
 func FuzzReader(f *testing.F) {
 	for _, frames := range [][]string{nil, {"one frame"}, {"a", "bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb", "cd"}} {
 		var file bytes.Buffer
-		w, err := NewWriter(&file, 1)
-		if err != nil {
-			f.Fatal(err)
-		}
+		w := NewWriter(&file, 1)
 		for _, frame := range frames {
 			_, _ = io.WriteString(w, frame) // Close reports an error
 		}

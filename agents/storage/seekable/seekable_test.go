@@ -13,10 +13,7 @@ import (
 func sample(t *testing.T) (plain, file []byte) {
 	t.Helper()
 	var out bytes.Buffer
-	w, err := NewWriter(&out, 2)
-	if err != nil {
-		t.Fatal(err)
-	}
+	w := NewWriter(&out, 2)
 	for _, size := range []int{1, 512, 0, maxFrame + 7, 512, 70_000, 3, 512, 9000, 512, 100_000} {
 		start := len(plain)
 		for len(plain) < start+size {

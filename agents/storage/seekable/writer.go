@@ -8,8 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/klauspost/compress/zstd"
-
+	"etcpve/agents/kit/libzstd"
 	"etcpve/agents/kit/spill"
 )
 
@@ -17,7 +16,7 @@ import (
 // can be read cheaply by themselves. It is for one goroutine, which ends with Close.
 type Writer struct {
 	to      io.Writer
-	encoder *zstd.Encoder
+	encoder *libzstd.Encoder
 	ring    []frame // being compressed; the oldest is at next
 	next    int
 	table   spill.Buffer
@@ -28,18 +27,15 @@ type Writer struct {
 // A frame has buffers that are used again.
 type frame struct {
 	plain, compressed []byte
+	err               error // of the compression
 	busy              sync.WaitGroup
 }
 
 // NewWriter returns a Writer that compresses on a number of threads.
-func NewWriter(to io.Writer, threads int) (*Writer, error) {
+func NewWriter(to io.Writer, threads int) *Writer {
 	threads = min(threads, runtime.GOMAXPROCS(0))
-	encoder, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(threads), zstd.WithWindowSize(maxFrame))
-	if err != nil {
-		return nil, err
-	}
 	// Twice as many frames as it takes to keep the threads busy: every other one may be a small header.
-	return &Writer{to: to, encoder: encoder, ring: make([]frame, 2*(threads+1))}, nil
+	return &Writer{to: to, encoder: libzstd.NewEncoder(threads, true), ring: make([]frame, 2*(threads+1))}
 }
 
 // Write adds frames. An error of the target may be returned by a later call.
@@ -50,9 +46,7 @@ func (w *Writer) Write(p []byte) (int, error) {
 			return 0, w.err
 		}
 		f.plain = append(f.plain, part...)
-		f.busy.Go(func() {
-			f.compressed = w.encoder.EncodeAll(f.plain, slices.Grow(f.compressed[:0], w.encoder.MaxEncodedSize(len(f.plain))))
-		})
+		f.busy.Go(func() { f.compressed, f.err = w.encoder.AppendFrame(f.compressed[:0], f.plain) })
 	}
 	return len(p), nil
 }
@@ -70,6 +64,9 @@ func (w *Writer) retire() *frame {
 }
 
 func (w *Writer) write(f *frame) error {
+	if f.err != nil {
+		return f.err
+	}
 	if _, err := w.to.Write(f.compressed); err != nil {
 		return err
 	}

@@ -14,6 +14,8 @@ import (
 	"sync"
 
 	"github.com/klauspost/compress/zstd"
+
+	"etcpve/agents/kit/libzstd"
 )
 
 // MaxSize is the most that a blob or chunk holds, in bytes of content.
@@ -56,19 +58,12 @@ func ParseDigest(text string) (d Digest, err error) {
 	return Digest(b), nil
 }
 
-// maxEncoders bounds the memory for compression on a large node: each encoder has 4 MiB.
+// maxEncoders limits the cores that compression takes from the guests of a large node.
 const maxEncoders = 6
 
-// zstd is quick here rather than small, as the official client has it.
 var (
-	encoder = sync.OnceValue(func() *zstd.Encoder {
-		e, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderCRC(false),
-			zstd.WithLowerEncoderMem(true), zstd.WithEncoderConcurrency(min(runtime.GOMAXPROCS(0), maxEncoders)))
-		if err != nil {
-			panic(err) // the options are well-formed
-		}
-		return e
-	})
+	// The container has a checksum of its own.
+	encoder = libzstd.NewEncoder(min(runtime.GOMAXPROCS(0), maxEncoders), false)
 	decoder = sync.OnceValue(func() *zstd.Decoder {
 		d, err := zstd.NewReader(nil, zstd.WithDecoderMaxMemory(MaxSize), zstd.WithDecoderConcurrency(0))
 		if err != nil {
@@ -88,10 +83,11 @@ func (k *Key) EncodeInto(buffer, content []byte) []byte {
 	if k != nil {
 		header, kind = sealedHeader, [2]magic{sealed, compressedSealed}
 	}
-	buffer = slices.Grow(buffer[:0], header+encoder().MaxEncodedSize(len(content))+tagSize)[:header]
+	buffer = slices.Grow(buffer[:0], header+libzstd.MaxFrameSize(len(content))+tagSize)[:header]
 	body, m := content, kind[0]
 	if !looksRandom(content) {
-		if packed := encoder().EncodeAll(content, buffer); len(packed)-header < len(content) {
+		// Compression fails only for lack of memory. The content is then stored as it is.
+		if packed, err := encoder.AppendFrame(buffer, content); err == nil && len(packed)-header < len(content) {
 			buffer, body, m = packed[:header], packed[header:], kind[1]
 		}
 	}
