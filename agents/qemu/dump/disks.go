@@ -16,6 +16,7 @@ import (
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/verbs/blockjob"
 	"etcpve/agents/storage"
+	"etcpve/agents/storage/image"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
@@ -138,11 +139,18 @@ func (w *work) open(ctx context.Context, volumes []disk) error {
 
 // activate makes a disk readable.
 func (w *work) activate(ctx context.Context, d disk) (storage.Blockdev, error) {
+	if d.storage != "" {
+		if err := w.Catalog.ActivateVolumes(ctx, "", d.volume); err != nil {
+			return storage.Blockdev{}, err
+		}
+	}
+	return w.blockdev(d)
+}
+
+// blockdev returns how QEMU opens an active disk.
+func (w *work) blockdev(d disk) (storage.Blockdev, error) {
 	if d.storage == "" {
 		return storage.PathBlockdev(d.volume, d.format)
-	}
-	if err := w.Catalog.ActivateVolumes(ctx, "", d.volume); err != nil {
-		return storage.Blockdev{}, err
 	}
 	return w.Catalog.Blockdev(d.volume, "")
 }
@@ -170,6 +178,30 @@ func (w *work) checkSizes(c *guest.Config) error {
 		if d.Size+sizeTolerance < expected {
 			w.how.Suspect(fmt.Sprintf("%s: '%s' has shrunk from %s to %s (if that is intended, run 'qm rescan --vmid %d')",
 				d.Key, d.volume, schema.FormatSize(expected), schema.FormatSize(d.Size), w.VMID))
+		}
+	}
+	return nil
+}
+
+// checkImages notices image files that have lost their end. Their disks keep their size, and QEMU
+// reads zeros in the place of the missing data.
+func (w *work) checkImages(ctx context.Context) error {
+	for _, d := range w.disks {
+		if d.format == "raw" {
+			continue
+		}
+		b, err := w.blockdev(d)
+		if err != nil {
+			continue // a running QEMU can still read a file that was deleted or replaced
+		}
+		damage, err := storage.Inspect(ctx, w.Catalog, d.volume, func(context.Context) (damage, err error) {
+			return image.CheckComplete(b.Path, b.Format, b.Dependencies), nil
+		})
+		if err != nil {
+			return fmt.Errorf("%s: %w", d.Key, err)
+		}
+		if damage != nil {
+			w.how.Suspect(fmt.Sprintf("%s: %s", d.Key, damage))
 		}
 	}
 	return nil

@@ -100,6 +100,9 @@ func (w *work) do(ctx context.Context, prepare func(*disk), write func(context.C
 	if err := w.checkSizes(c); err != nil {
 		return err
 	}
+	if err := w.checkImages(ctx); err != nil {
+		return err
+	}
 	return write(ctx, c)
 }
 

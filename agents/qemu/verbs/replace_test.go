@@ -3,6 +3,7 @@ package verbs
 import (
 	"bytes"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -147,6 +148,32 @@ func TestABackupOfATruncatedDiskDisplacesNoOther(t *testing.T) {
 		log, err := n.task(backup.Task, 100, "vmid", "100", "prune-backups", "keep-last=1")
 		if got := n.archives(); (err != nil) != (size == 0) || !strings.Contains(log, want) || got[0] != intact {
 			t.Errorf("got %v and %q, want %q in the log and %s kept:\n%s", err, got, want, intact, log)
+		}
+	}
+}
+
+func TestABackupOfATruncatedImageFileDisplacesNoOther(t *testing.T) {
+	for _, format := range []string{"qcow2", "vmdk"} {
+		n := newNode(t)
+		n.do(Create, 100, blank("scsi0", "local:0.0078125,format="+format)...)
+		disk := filepath.Join(n.images, "a/images/100/vm-100-disk-0."+format)
+		n.must(exec.Command("qemu-io", "-f", format, "-c", "write -P 1 0 8M", disk).Run())
+		n.do(backup.Task, 100, "vmid", "100")
+		n.do(Start, 100)
+		n.do(backup.Task, 100, "vmid", "100", "prune-backups", "keep-last=1")
+		intact := n.archives()
+		if len(intact) != 1 {
+			t.Fatalf("%s: an intact disk has the backups %q, want one", format, intact)
+		}
+		n.must(os.Truncate(disk, 4<<20))
+		for _, state := range []string{"running", "stopped"} {
+			if state == "stopped" {
+				n.do(Stop, 100)
+			}
+			log, err := n.task(backup.Task, 100, "vmid", "100", "prune-backups", "keep-last=1")
+			if got := n.archives(); err != nil || !strings.Contains(log, "is truncated") || len(got) != 2 || got[0] != intact[0] {
+				t.Errorf("%s, %s: got %v and %q, want a warning, %s and the new backup:\n%s", format, state, err, got, intact[0], log)
+			}
 		}
 	}
 }
