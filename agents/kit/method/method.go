@@ -98,8 +98,7 @@ func Table(names schema.Keys, methods ...Method) []Method {
 				keys[name] = schema.Text().Must()
 			}
 		}
-		maps.Copy(keys, m.Keys)
-		m.Keys = keys
+		m.Keys = keys.With(m.Keys)
 	}
 	return methods
 }

@@ -10,7 +10,7 @@ var volumeKeys = s.Keys{
 }
 
 // diskKeys are the settings that drives on every bus have.
-var diskKeys = with(volumeKeys, s.Keys{
+var diskKeys = volumeKeys.With(s.Keys{
 	"aio":                s.Choice("native", "threads", "io_uring").Help("Asynchronous I/O method that QEMU uses for the drive."),
 	"backup":             s.Bool().Help("Include the disk in backups; the default is 1."),
 	"bps":                s.Integer().Help("Limit for reads and writes together, in bytes per second. The default is no limit."),
@@ -55,9 +55,9 @@ var wwn = s.Matching(`(0x)[0-9a-fA-F]{16}`).Help("World Wide Name that the drive
 
 // What each bus adds.
 var (
-	ideKeys  = with(diskKeys, s.Keys{"model": s.Named("urlencoded").Long(120).Help("Model name that the drive reports, percent-encoded."), "ssd": s.Bool().Help("Present the drive to the guest as an SSD."), "wwn": wwn})
-	sataKeys = with(diskKeys, s.Keys{"ssd": s.Bool().Help("Present the drive to the guest as an SSD."), "wwn": wwn})
-	scsiKeys = with(diskKeys, s.Keys{
+	ideKeys  = diskKeys.With(s.Keys{"model": s.Named("urlencoded").Long(120).Help("Model name that the drive reports, percent-encoded."), "ssd": s.Bool().Help("Present the drive to the guest as an SSD."), "wwn": wwn})
+	sataKeys = diskKeys.With(s.Keys{"ssd": s.Bool().Help("Present the drive to the guest as an SSD."), "wwn": wwn})
+	scsiKeys = diskKeys.With(s.Keys{
 		"iothread":  s.Bool().Help("Give the drive its own I/O thread. SCSI drives need the controller virtio-scsi-single for it."),
 		"product":   s.Matching(`[A-Za-z0-9\-_\s]{0,16}`).Help("Product name that the drive reports, up to 16 characters."),
 		"queues":    s.Integer().Min(2).Help("Number of request queues of the drive's virtio-scsi controller."),
@@ -67,17 +67,20 @@ var (
 		"vendor":    s.Matching(`[A-Za-z0-9\-_\s]{0,8}`).Help("Vendor name that the drive reports, up to 8 characters."),
 		"wwn":       wwn,
 	})
-	virtioKeys  = with(diskKeys, s.Keys{"iothread": s.Bool().Help("Give the drive its own I/O thread. SCSI drives need the controller virtio-scsi-single for it."), "ro": s.Bool().Help("Attach the volume read-only.")})
-	efidiskKeys = with(volumeKeys, s.Keys{
+
+	virtioKeys  = diskKeys.With(s.Keys{"iothread": s.Bool().Help("Give the drive its own I/O thread. SCSI drives need the controller virtio-scsi-single for it."), "ro": s.Bool().Help("Attach the volume read-only.")})
+	efidiskKeys = volumeKeys.With(s.Keys{
 		"efitype":           s.Choice("2m", "4m").Else("2m").Help("Size of the UEFI variable store. Secure Boot needs 4m."),
 		"format":            diskKeys["format"],
 		"ms-cert":           s.Choice("2011", "2023", "2023w", "2023k").Else("2011").Help("Which of Microsoft's Secure Boot certificates are enrolled. Each value includes the earlier ones."),
 		"pre-enrolled-keys": s.Bool().Else(0).Help("Initialize the EFI disk with Microsoft's keys, which enables Secure Boot."),
 	})
-	tpmstateKeys = with(volumeKeys, s.Keys{
+
+	tpmstateKeys = volumeKeys.With(s.Keys{
 		"format":  s.Choice("raw", "qcow2", "vmdk").Help("Image format of the volume."),
 		"version": s.Choice("v1.2", "v2.0").Else("v1.2").Help("TPM version. It cannot be changed later."),
 	})
+
 	unusedKeys = s.Keys{"file": s.Named("pve-volume-id").Bare().Must().Help("ID of the unused volume, as STORAGE:NAME."), "volume": s.Same("file", "")}
 )
 

@@ -76,11 +76,12 @@ var (
 		"size":         s.Named("disk-size").Help("Size of the volume, such as 32G. Raising it grows the volume."),
 		"volume":       s.Named("pve-lxc-mp-string").Bare().Must().Help("The volume as STORAGE:NAME, STORAGE:SIZE in GiB to create one, or a device or directory of the host."),
 	}
-	mountKeys = with(rootfsKeys, s.Keys{
+	mountKeys = rootfsKeys.With(s.Keys{
 		"backup":    s.Bool().Help("Include the mount point in backups; the default is 0."),
 		"keepattrs": s.Bool().Else(0).Help("Give the volume's root the owner and mode of the directory on which it is mounted."),
 		"mp":        s.Named("pve-lxc-mp-string").Must().Help("Path in the container at which the volume is mounted."),
 	})
+
 	interfaceKeys = s.Keys{
 		"bridge":       s.Matching(`[-_.\w\d]+`).Help("Bridge of the node to which the network device is connected."),
 		"firewall":     s.Bool().Help("Apply the guest's firewall rules to this network device; the default is 0."),

@@ -44,16 +44,16 @@ var importKeys = s.Keys{
 func FileKeys(kind layout.Kind) s.Keys { return fileKeys()[kind] }
 
 var fileKeys = sync.OnceValue(func() map[layout.Kind]s.Keys {
-	vm, importing := with(qemuKeys, SourceKeys(layout.QEMU)), map[*s.Property]*s.Property{} // the drives of a bus share their rule
+	vm, importing := qemuKeys.With(SourceKeys(layout.QEMU)), map[*s.Property]*s.Property{} // the drives of a bus share their rule
 	for _, key := range volumeKeysOf[layout.QEMU] {
 		if importing[vm[key]] == nil {
 			rule := *vm[key]
-			rule.Format.Keys = with(rule.Format.Keys, importKeys)
+			rule.Format.Keys = rule.Format.Keys.With(importKeys)
 			importing[vm[key]] = &rule
 		}
 		vm[key] = importing[vm[key]]
 	}
-	return map[layout.Kind]s.Keys{layout.QEMU: vm, layout.LXC: with(lxcKeys, SourceKeys(layout.LXC))}
+	return map[layout.Kind]s.Keys{layout.QEMU: vm, layout.LXC: lxcKeys.With(SourceKeys(layout.LXC))}
 })
 
 // IsSource reports whether a key says where the system of a new guest comes from.

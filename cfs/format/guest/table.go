@@ -1,7 +1,6 @@
 package guest
 
 import (
-	"maps"
 	"strconv"
 	"strings"
 
@@ -45,11 +44,4 @@ func Series(key string) (name string, index int, ok bool) {
 	name = strings.TrimRight(key, "0123456789")
 	index, err := strconv.Atoi(key[len(name):])
 	return name, index, err == nil && name != ""
-}
-
-// with returns base with more keys.
-func with(base schema.Keys, more schema.Keys) schema.Keys {
-	keys := maps.Clone(base)
-	maps.Copy(keys, more)
-	return keys
 }

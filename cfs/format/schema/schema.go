@@ -61,13 +61,22 @@ func (p *Property) UnmarshalJSON(text []byte) error {
 // Keys are the settings of a file, a section, an object or a property string.
 type Keys map[string]*Property
 
-// With returns the keys and others, of which those of others count.
+// With returns a new table with the keys of both. For a key that both have, others wins.
 func (k Keys) With(others Keys) Keys {
-	all := maps.Clone(k)
+	if len(k) > len(others) {
+		all := maps.Clone(k)
+		maps.Copy(all, others)
+		return all
+	}
+	all := maps.Clone(others) // much faster than inserting each key
 	if all == nil {
 		all = Keys{}
 	}
-	maps.Copy(all, others)
+	for name, rule := range k {
+		if _, isOverridden := all[name]; !isOverridden {
+			all[name] = rule
+		}
+	}
 	return all
 }
 
