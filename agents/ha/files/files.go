@@ -19,6 +19,7 @@ import (
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/treefile"
 )
 
 // Places below the root of the tree.
@@ -58,7 +59,7 @@ func (t Tree) Read(name string) (string, error) {
 	if t.View != nil {
 		return t.View.Text(name)
 	}
-	text, err := os.ReadFile(filepath.Join(t.Root, name))
+	text, err := treefile.ReadFile(filepath.Join(t.Root, name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}

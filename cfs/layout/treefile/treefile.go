@@ -13,7 +13,7 @@ import (
 )
 
 // ReadFile is os.ReadFile.
-func ReadFile(path string) ([]byte, error) { return get(path, os.ReadFile) }
+func ReadFile(path string) ([]byte, error) { return get(path, readUnpolled) }
 
 // ReadDir is os.ReadDir.
 func ReadDir(path string) ([]fs.DirEntry, error) { return get(path, os.ReadDir) }
@@ -68,7 +68,16 @@ type dirFS struct {
 
 func (d dirFS) Open(name string) (fs.File, error) { return getIn(d, name, fs.FS.Open) }
 
-func (d dirFS) ReadFile(name string) ([]byte, error) { return getIn(d, name, fs.ReadFile) }
+func (d dirFS) ReadFile(name string) ([]byte, error) {
+	if _, err := filepath.Localize(name); err != nil || d.root == "" {
+		return fs.ReadFile(d.files, name) // which refuses it
+	}
+	content, err := ReadFile(d.root + "/" + name)
+	if failure, ok := err.(*fs.PathError); ok {
+		return nil, &fs.PathError{Op: failure.Op, Path: name, Err: failure.Err}
+	}
+	return content, err
+}
 
 func (d dirFS) ReadDir(name string) ([]fs.DirEntry, error) { return getIn(d, name, fs.ReadDir) }
 

@@ -11,6 +11,8 @@ import (
 
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
+
+	"etcpve/agents/kit/wait"
 )
 
 // watchInterval is the shortest time between two runs that the machine causes.
@@ -28,12 +30,8 @@ func (a *Agent) watchMachine(ctx context.Context) {
 		defer socket.Close()
 		receiving.Go(func() { receive(socket, &changed) })
 	}
-	ticker := time.NewTicker(watchInterval)
-	defer ticker.Stop()
 	for leases := a.servers.Leases(); ; {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
+		if wait.Sleep(ctx, wait.UntilNext(watchInterval)) != nil {
 			return
 		}
 		if !a.isInUse.Load() {
