@@ -150,11 +150,11 @@ func (o options) write(ctx context.Context, path string, fill func(io.Writer) er
 	if err = errors.Join(err, f.Close()); err == nil {
 		err = o.label(path)
 	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
+	if err == nil {
+		err = os.Rename(f.Name(), path)
 	}
-	if err := os.Rename(f.Name(), path); err != nil {
-		return err
+	if err != nil {
+		return errors.Join(err, removeUnfinished(f.Name()))
 	}
 	// Older backups go next: this one's name has to survive a power cut before.
 	dir, err := os.Open(filepath.Dir(path))
@@ -175,13 +175,16 @@ func (o options) label(archive string) error {
 		return err
 	}
 	_, err = f.Write(series.Label(o.series))
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return nil
+	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// removeOrphanedLabel removes the label of an archive that a hook script has moved away.
+// removeUnfinished removes an archive that never got its name, and the label that it may already have.
+func removeUnfinished(path string) error {
+	removeOrphanedLabel(strings.TrimSuffix(path, unfinished))
+	return os.Remove(path)
+}
+
+// removeOrphanedLabel removes the label of an archive that does not exist, as when a hook script has moved it away.
 func removeOrphanedLabel(archive string) {
 	if _, err := os.Lstat(archive); errors.Is(err, os.ErrNotExist) {
 		_ = os.Remove(series.LabelPath(archive)) // one that stays does no harm

@@ -475,7 +475,7 @@ func (b Backups) repair(ctx context.Context, r task.Request, log *task.Log) erro
 	}
 	path := r.Params[archiveKey]
 	if invalid == nil && filepath.IsAbs(path) && strings.HasSuffix(path, unfinished) {
-		_, e := storage.Inspect(ctx, b.Catalog, filepath.Dir(path), func(context.Context) (any, error) { return nil, os.Remove(path) })
+		_, e := storage.Inspect(ctx, b.Catalog, filepath.Dir(path), func(context.Context) (any, error) { return nil, removeUnfinished(path) })
 		if errors.Is(e, storage.ErrOffline) {
 			log.Warnf("the unfinished archive %s stays: %s", path, e)
 			r.Params = maps.Clone(r.Params)

@@ -47,6 +47,21 @@ func TestAGuestPrunesNoBackupOfAnEarlierGuestWithItsVMID(t *testing.T) {
 	}
 }
 
+func TestTheRepairKeepsALabelOnlyWithItsArchive(t *testing.T) {
+	t.Parallel()
+	const archive = "usb/vzdump-lxc-100-2020_01_01-00_00_00.tar"
+	for found, want := range map[string]int{archive + unfinished: 0, archive: 2} {
+		s := newScene(t)
+		s.put(found, "content")
+		s.put(series.LabelPath(archive), "label")
+		notes := map[string]string{guestKey: "none 100", archiveKey: s.at(archive + unfinished), notifiedKey: "1"}
+		s.must(s.repair(t.Context(), task.Request{Params: notes}, nil))
+		if left, err := os.ReadDir(s.at("usb")); err != nil || len(left) != want {
+			t.Errorf("after a crash that left %s: got the files %v and error %v, want %d files", found, left, err, want)
+		}
+	}
+}
+
 func TestABackupFromTheFutureDisplacesNoOther(t *testing.T) {
 	t.Parallel()
 	s := newScene(t).start()
