@@ -115,5 +115,13 @@ func isTruncatedVMDK(path string) (bool, error) {
 	if errors.Is(err, io.EOF) {
 		return true, nil
 	}
-	return end > uint64(f.size+sector-1)/sector, err
+	if err != nil {
+		return false, err
+	}
+	now, err := open(path) // a running VM may have extended the file while its tables were read
+	if err != nil {
+		return false, err
+	}
+	defer now.Close()
+	return end > uint64(now.size+sector-1)/sector, nil
 }
