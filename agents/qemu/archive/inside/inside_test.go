@@ -63,7 +63,7 @@ dd if=raw of=lvm bs=1M seek=1 conv=notrunc status=none`)
 	path := filepath.Join(dir, "vzdump-qemu-100-2026_01_02-03_04_05.vma.zst")
 	var packed bytes.Buffer
 	w := seekable.NewWriter(&packed, 1)
-	_, err = w.Write(vmatest.Make(map[string]string{"qemu-server.conf": ""}, disks...))
+	_, err := w.Write(vmatest.Make(map[string]string{"qemu-server.conf": ""}, disks...))
 	if err := errors.Join(err, w.Close(), os.WriteFile(path, packed.Bytes(), 0o600)); err != nil {
 		t.Fatal(err)
 	}
