@@ -175,6 +175,7 @@ func TestADiskThatAnotherVMHasOpenStays(t *testing.T) {
 	disk := c.volume("local", "raw", "one")
 	c.vm("scsi0: " + disk)
 	c.write(1, "nodes/n1/qemu-server/101.conf", idle+"sata1: "+disk+"\n")
+	c.until("the status stopped", func() bool { return c.place(1).Said(101).Value("guest") == "stopped" })
 	c.must(task.Ask(t.Context(), c.tree(1), "n1", task.Request{Type: verbs.Start, ID: "101"}))
 	c.refuse("guest 101 has it open", "target", "n2")
 }
