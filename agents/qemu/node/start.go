@@ -32,7 +32,7 @@ func (p Node) AwaitStart(ctx context.Context, vmid uint32, since time.Time, limi
 	return errors.Join(err, p.withdrawFailedStart(ctx, vmid))
 }
 
-// reportTimeout limits the wait for the status of a started VM, which a post-start hook delays.
+// reportTimeout limits the wait for the status of a started VM, in case its agent hangs.
 const reportTimeout = 10 * time.Second
 
 // awaitReportOfStart waits while the status of a running VM still says that it is stopped. The next
