@@ -10,6 +10,10 @@ import (
 	"etcpve/agents/storage/series"
 )
 
+// A Can reports whether a user has a privilege at a path of the access tree,
+// such as /storage/local.
+type Can func(path, privilege string) bool
+
 // CheckUse refuses the use of a volume or path that a user asked for, for guest
 // vmid (0 for none) and as a content type ("" for any). A path may be anywhere
 // on the node: it is for root alone.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"etcpve/agents/storage"
+	"etcpve/agents/storage/bandwidth"
 	"etcpve/agents/storage/prune"
 	"etcpve/cfs/format/user"
 	"etcpve/fixtures/golden"
@@ -224,7 +225,7 @@ func TestGoldenBandwidth(t *testing.T) {
 	}
 	for _, c := range cases {
 		golden.Case(t, suite, c.Name, func(t *testing.T) {
-			b := storage.Bandwidth{Operation: c.Operation, Override: c.Override, Datacenter: datacenter}
+			b := bandwidth.Query{Operation: c.Operation, Override: c.Override, Datacenter: datacenter}
 			for _, s := range c.Storages {
 				if s != nil {
 					b.Storages = append(b.Storages, *s)

@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/storage"
+	"etcpve/agents/storage/bandwidth"
 	"etcpve/cfs/format/datacenter"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
@@ -276,7 +277,7 @@ func (j transfer) speeds(p *Plan) error {
 	}
 	cluster := datacenter.Parse(string(text))
 	p.network = cmp.Or(j.Text("migration_network"), cluster.Values("migration")["network"])
-	ask := storage.Bandwidth{Operation: "migration", Can: func(string, string) bool { return true }}
+	ask := bandwidth.Query{Operation: "migration", Can: func(string, string) bool { return true }}
 	ask.Datacenter = cluster.Get("bwlimit")
 	for _, c := range p.Cargo {
 		from, _, _ := strings.Cut(c.Volume, ":")

@@ -1,4 +1,5 @@
-package storage
+// Package bandwidth combines the bwlimit settings of storages and of the datacenter.
+package bandwidth
 
 import (
 	"strconv"
@@ -6,29 +7,25 @@ import (
 	"etcpve/cfs/format/property"
 )
 
-// A Can reports whether a user has a privilege at a path of the access tree,
-// such as /storage/local.
-type Can func(path, privilege string) bool
-
-// A Bandwidth is a question: how fast may an operation be?
-type Bandwidth struct {
-	Operation  string   // clone, migration, move, restore
-	Storages   []string // involved; empty names are skipped
-	Override   *float64 // asked for by the user, in KiB/s; 0: unlimited
-	Can        Can      // what that user may do
-	Datacenter string   // bwlimit of datacenter.cfg
+// A Query asks how fast an operation may be.
+type Query struct {
+	Operation  string                            // clone, migration, move, restore
+	Storages   []string                          // involved; empty names are skipped
+	Override   *float64                          // asked for by the user, in KiB/s; 0: unlimited
+	Can        func(path, privilege string) bool // what that user may do
+	Datacenter string                            // bwlimit of datacenter.cfg
 	Of         func(storage string) string
 }
 
 // Limit returns the limit in KiB/s, nil if there is none. Who could change a
 // limit may override it.
-func (b Bandwidth) Limit() *float64 {
-	limit, asked := b.Override, b.Override != nil
-	may := func(path, privilege string) bool { return asked && b.Can(path, privilege) }
+func (q Query) Limit() *float64 {
+	limit, asked := q.Override, q.Override != nil
+	may := func(path, privilege string) bool { return asked && q.Can(path, privilege) }
 
 	// lower takes a setting into account and reports whether it says anything.
 	lower := func(setting string) bool {
-		value := operationLimit(setting, b.Operation)
+		value := operationLimit(setting, q.Operation)
 		if value != nil && (limit == nil || *limit == 0 || *value < *limit) {
 			limit = value
 		}
@@ -36,7 +33,7 @@ func (b Bandwidth) Limit() *float64 {
 	}
 
 	seen, open := map[string]bool{}, false
-	for _, storage := range b.Storages {
+	for _, storage := range q.Storages {
 		if storage == "" || seen[storage] {
 			continue
 		}
@@ -44,12 +41,12 @@ func (b Bandwidth) Limit() *float64 {
 			return limit
 		}
 		seen[storage] = true
-		if !may("/storage/"+storage, "Datastore.Allocate") && !lower(b.Of(storage)) {
+		if !may("/storage/"+storage, "Datastore.Allocate") && !lower(q.Of(storage)) {
 			open = true
 		}
 	}
 	if (open || len(seen) == 0) && !may("/", "Sys.Modify") {
-		lower(b.Datacenter)
+		lower(q.Datacenter)
 	}
 	return limit
 }
