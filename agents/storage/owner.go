@@ -67,7 +67,7 @@ func (c Catalog) usageNow(ctx context.Context, volume string, act Act) (usage, e
 	if act >= RollBack {
 		rigor = forDestroy
 	}
-	return c.awaitUsage(ctx, x, volume, rigor, func(g opener) bool { return c.isStopping(g) || act > Write && c.hasLeft(g) })
+	return c.awaitUsage(ctx, x, volume, rigor, act)
 }
 
 // A node's status of a guest says "stopped" a moment after the guest's stop or migration has returned.
@@ -75,11 +75,6 @@ const (
 	stopWait = 15 * time.Second
 	stopPoll = 50 * time.Millisecond
 )
-
-// settledUsage is usageOf, but waits for guests that have the volume open and are told to stop.
-func (c Catalog) settledUsage(ctx context.Context, x *inventory.Index, volume string, rigor rigor) (usage, error) {
-	return c.awaitUsage(ctx, x, volume, rigor, c.isStopping)
-}
 
 // isStopping reports whether another guest has been told to stop.
 func (c Catalog) isStopping(g opener) bool {
@@ -97,11 +92,24 @@ func (c Catalog) hasLeft(g opener) bool {
 	return err == nil && record.Node != g.Node
 }
 
+// isWorthWaiting reports whether a guest that has a volume open may be about to close it.
+func (c Catalog) isWorthWaiting(u usage, act Act) bool {
+	if slices.ContainsFunc(u.open, func(g opener) bool { return c.isStopping(g) || act > Write && c.hasLeft(g) }) {
+		return true
+	}
+	if !slices.ContainsFunc(u.open, func(g opener) bool { return g.unconfirmed }) || c.decide(u, act) == nil {
+		return false
+	}
+	// Of two guests that start at once, only the owner waits. The other one fails and so makes way.
+	owner, isOwned := u.owner(c.Tree)
+	return act != Write || isOwned && owner.VMID == c.Guest
+}
+
 // awaitUsage repeats usageOf, for stopWait at most, until none of the guests that have the volume open is about to close it.
-func (c Catalog) awaitUsage(ctx context.Context, x *inventory.Index, volume string, rigor rigor, isClosing func(opener) bool) (usage, error) {
+func (c Catalog) awaitUsage(ctx context.Context, x *inventory.Index, volume string, rigor rigor, act Act) (usage, error) {
 	for late := time.After(stopWait); ; {
 		u, err := c.usageOf(ctx, x, volume, rigor)
-		if err != nil || !slices.ContainsFunc(u.open, isClosing) {
+		if err != nil || !c.isWorthWaiting(u, act) {
 			return u, err
 		}
 		select {
@@ -248,11 +256,12 @@ func (c Catalog) CheckDrives(ctx context.Context, config *guest.Config, exact bo
 		if err != nil {
 			return nil, err
 		}
-		find, rigor := c.For(config.VMID).usageOf, forStatus
+		var u usage
 		if exact {
-			find, rigor = c.For(config.VMID).settledUsage, forUse
+			u, err = c.For(config.VMID).awaitUsage(ctx, x, m.Volume, forUse, Write)
+		} else {
+			u, err = c.For(config.VMID).usageOf(ctx, x, m.Volume, forStatus)
 		}
-		u, err := find(ctx, x, m.Volume, rigor)
 		if err != nil {
 			return nil, err
 		}

@@ -128,6 +128,62 @@ func TestResizeWaitsForTheSourceOfAMigration(t *testing.T) {
 	}
 }
 
+// TestAStartingGuestHasItsVolumes has a guest with a holder record whose status still says that it is stopped.
+func TestAStartingGuestHasItsVolumes(t *testing.T) {
+	const (
+		disk            = "one:100/vm-100-disk-0.raw"
+		owner, borrower = 100, 101
+		startTakes      = time.Second
+	)
+	for name, c := range map[string]struct {
+		starting, asking uint32
+		act              storage.Act
+		options, outcome string
+		isRefused        bool
+		waits            time.Duration
+	}{
+		"a migration beside a start":         {borrower, owner, storage.Read, "", "runs", true, startTakes},
+		"a migration beside a failing start": {borrower, owner, storage.Read, "", "fails", false, startTakes},
+		"a rollback beside a hanging start":  {borrower, owner, storage.RollBack, "", "hangs", true, 15 * time.Second},
+		"the owner's start wins":             {borrower, owner, storage.Write, "", "fails", false, startTakes},
+		"the owner's start comes too late":   {borrower, owner, storage.Write, "", "runs", true, startTakes},
+		"another start makes way at once":    {owner, borrower, storage.Write, "", "hangs", true, 0},
+		"two starts on a shared disk":        {borrower, owner, storage.Write, ",shared=1", "hangs", false, 0},
+		"the guest's own start":              {owner, owner, storage.Write, "", "hangs", false, 0},
+	} {
+		for kind, form := range map[string]struct{ dir, key, options string }{"qemu": {"qemu-server", "scsi", ""}, "lxc": {"lxc", "mp", ",mp=/a"}} {
+			if kind == "lxc" && c.options != "" {
+				continue // containers cannot share an image
+			}
+			file := func(vmid uint32) string { return fmt.Sprintf("nodes/n1/%s/%d.conf", form.dir, vmid) }
+			record, status := fmt.Sprint(".holders/", c.starting), ".status/"+file(c.starting)
+			catalog := newCluster(t, map[string]string{
+				file(owner):                      form.key + "0: " + disk + form.options,
+				file(borrower):                   form.key + "1: " + disk + form.options + c.options,
+				fmt.Sprint("power/", c.starting): "running\n",
+				record:                           "node: n1\nkind: " + kind + "\nstate: running\nvolume: " + disk + "\n",
+				status:                           "state: applied\nguest: stopped\n",
+				"next-status":                    "state: applied\nguest: running\n",
+			}).For(c.asking)
+			synctest.Test(t, func(t *testing.T) {
+				defer time.AfterFunc(startTakes, func() { // a failure shows as a longer wait
+					switch c.outcome {
+					case "runs":
+						_ = os.Rename(filepath.Join(catalog.Tree, "next-status"), filepath.Join(catalog.Tree, status))
+					case "fails":
+						_ = os.Remove(filepath.Join(catalog.Tree, record))
+					}
+				}).Stop()
+				began := time.Now()
+				err := catalog.CheckOwner(t.Context(), disk, c.act)
+				if waited := time.Since(began).Round(time.Second); errors.Is(err, storage.ErrNotOwner) != c.isRefused || waited != c.waits {
+					t.Errorf("%s, %s: got %v after %s, want a refusal: %t, after %s", kind, name, err, waited, c.isRefused, c.waits)
+				}
+			})
+		}
+	}
+}
+
 // TestOnlyChangedConfigurationsAreReadAgain hides a change from .vmlist, and then shows it.
 func TestOnlyChangedConfigurationsAreReadAgain(t *testing.T) {
 	const disk, path = "one:100/vm-100-disk-0.raw", "nodes/n1/qemu-server/100.conf"

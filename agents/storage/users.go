@@ -36,7 +36,8 @@ type usage struct {
 // An opener is a running guest that has a volume open, with the node that it runs on.
 type opener struct {
 	layout.Guest
-	shares bool
+	shares      bool
+	unconfirmed bool // see inventory.Run
 }
 
 func (u usage) claimantOf(vmid uint32) (claimant, bool) {
@@ -145,17 +146,34 @@ func (c Catalog) usageOf(ctx context.Context, x *inventory.Index, volume string,
 			}
 		}
 		for _, vmid := range slices.Sorted(maps.Keys(mayRun)) {
-			if !mayRun[vmid] {
-				continue
-			}
-			for _, run := range x.Runs(vmid, c.Node) {
-				if o, has := m.openBy(ctx, run); (has || c.Guest == 0 && rigor == forDestroy && c.mayHaveMounted(run, u)) && (vmid != c.Guest || run.Node != c.Node) {
-					u.open = append(u.open, o)
-				}
+			if mayRun[vmid] {
+				u.open = append(u.open, m.openersAmong(ctx, x.Runs(vmid, c.Node), u, rigor)...)
 			}
 		}
 	})
 	return u, err
+}
+
+// openersAmong returns the running guests that have the wanted volume open.
+func (m matcher) openersAmong(ctx context.Context, runs []inventory.Run, u usage, rigor rigor) (all []opener) {
+	isFreedByOperator := m.Guest == 0 && rigor == forDestroy
+	for _, run := range runs {
+		if !m.countsAsUser(run, rigor) {
+			continue
+		}
+		if o, has := m.openBy(ctx, run); has || isFreedByOperator && m.mayHaveMounted(run, u) {
+			all = append(all, o)
+		}
+	}
+	return all
+}
+
+// countsAsUser reports whether a running guest can be in the way of the guest c.Guest.
+func (c Catalog) countsAsUser(run inventory.Run, rigor rigor) bool {
+	if run.VMID == c.Guest { // the source of a migration keeps its record after it has stopped the guest
+		return run.Node != c.Node && !run.Unconfirmed
+	}
+	return !run.Unconfirmed || rigor != forStatus // a status must not flicker with another guest's failed starts
 }
 
 // owner returns the guest that a volume belongs to: the one that it is named after, else the one
@@ -201,7 +219,7 @@ func (m matcher) openBy(ctx context.Context, run inventory.Run) (o opener, has b
 	if run.Unknown {
 		return opener{Guest: run.Guest}, run.VMID == m.wanted.vmid && (m.wanted.shared || run.Node == m.Node)
 	}
-	o = opener{Guest: run.Guest, shares: true}
+	o = opener{Guest: run.Guest, shares: true, unconfirmed: run.Unconfirmed}
 	for _, v := range run.Volumes {
 		if m.matches(ctx, run.Node, v.Volume) {
 			has, o.shares = true, o.shares && v.Shares

@@ -19,6 +19,10 @@ type Run struct {
 	layout.Guest
 	Volumes []Mention // that it has open, or may have
 	Unknown bool      // neither a configuration nor a record tells its volumes
+
+	// Unconfirmed means that its holder record says that it runs, and its status that it is stopped.
+	// It is starting, or its record is about to be released.
+	Unconfirmed bool
 }
 
 // Runs returns where a guest runs, as seen from the local node, and with which volumes.
@@ -41,17 +45,18 @@ func (x *Index) Runs(vmid uint32, local string) (runs []Run) {
 	return x.withHolder(vmid, runs)
 }
 
-// withHolder adds what a guest's holder record says, which counts even while its node is silent.
+// withHolder adds what a guest's holder record says, which counts even while its node is silent. A start
+// writes the record before it opens any volume, and the status only afterwards.
 func (x *Index) withHolder(vmid uint32, runs []Run) []Run {
 	r, err := holding.Read(view.Dir(x.tree), vmid)
 	if err != nil || !r.Runs() || r.RunsAs != 0 {
 		return runs
 	}
 	holder := layout.Guest{VMID: vmid, Node: r.Node, Kind: r.Kind}
-	if slices.ContainsFunc(runs, func(run Run) bool { return run.Guest == holder }) || reconcile.Read(x.tree, holder.Path()).Value("guest") == "stopped" {
-		return runs // its agent knows better; the release follows a stop within moments
+	if slices.ContainsFunc(runs, func(run Run) bool { return run.Guest == holder }) {
+		return runs
 	}
-	run := Run{Guest: holder}
+	run := Run{Guest: holder, Unconfirmed: reconcile.Read(x.tree, holder.Path()).Value("guest") == "stopped"}
 	for _, volume := range r.Volumes {
 		m := Mention{Volume: volume}
 		if g := x.Find(vmid); g != nil {

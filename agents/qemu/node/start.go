@@ -9,7 +9,6 @@ import (
 
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/reconcile"
-	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
@@ -23,28 +22,10 @@ func (p Node) AwaitStart(ctx context.Context, vmid uint32, since time.Time, limi
 		r, _, err := p.Record(vmid)
 		return err == nil && r.Config.Bool("freeze", false)
 	})
-	if err == nil {
-		p.awaitReportOfStart(ctx, vmid)
-	}
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
 	return errors.Join(err, p.withdrawFailedStart(ctx, vmid))
-}
-
-// reportTimeout limits the wait for the status of a started VM, in case its agent hangs.
-const reportTimeout = 10 * time.Second
-
-// awaitReportOfStart waits while the status of a running VM still says that it is stopped. The next
-// command relies on that status to know which volumes are open.
-func (p Node) awaitReportOfStart(ctx context.Context, vmid uint32) {
-	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
-	defer cancel()
-	for p.Said(vmid).Value("guest") == "stopped" {
-		if _, runs, err := p.Process(vmid); err != nil || !runs || wait.Sleep(ctx, powerPoll) != nil {
-			return
-		}
-	}
 }
 
 // withdrawFailedStart keeps the agent from repeating the failed start of a VM with devices of the
