@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"etcpve/agents/guest/guestkit"
+	"etcpve/agents/guest/holder/keeper"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/host"
@@ -45,22 +46,14 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 		resume, _ := a.locking().PauseReplication(ctx, vmid) // a run that hangs must not keep the guest from its change
 		defer resume()
 	}
-	unlock, err := a.locking().Lock(ctx, vmid)
-	if err != nil {
-		return reconcile.Abandon(fmt.Errorf("ct %d: %w", vmid, err))
-	}
-	defer unlock()
-	defer a.keeper.Suspend(vmid)()
-	if action.Verb == power.DoStart {
-		if ok, err := a.claim(ctx, action.Desired); err != nil {
-			return reconcile.Abandon(err)
-		} else if !ok {
-			return nil // the next round plans anew
-		}
-	}
-	if action.Desired.Withdrawn(a.Tree, vmid, action.Verb) {
-		return nil // the shutdown may have been cancelled
-	}
+	return a.keeper.RunStep(ctx, keeper.Step{
+		VMID: vmid, Verb: action.Verb, Request: action.Desired.Request,
+		Claim: func() (bool, error) { return a.claim(ctx, action.Desired) },
+		Do:    func() error { return a.applyLocked(ctx, vmid, action) },
+	})
+}
+
+func (a *Agent) applyLocked(ctx context.Context, vmid uint32, action Action) error {
 	ctx, end := a.Storages.Use(ctx, func() []string { return a.volumes(vmid) })
 	defer func() {
 		if err := end(); err != nil {

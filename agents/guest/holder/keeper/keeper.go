@@ -63,7 +63,8 @@ type Keeper struct {
 	events chan string
 	loop   *reconcile.Loop
 
-	working sync.Map // has the VMIDs that the agent works on
+	agentFiles conf.Files // with the agent's shorter wait for a lock
+	working    sync.Map   // has the VMIDs that the agent works on
 
 	migrations reconcile.Attempts[uint32, *migration]
 	slots      chan struct{} // one token for each migration under way
@@ -80,11 +81,11 @@ const MaxRounds = 20
 
 // New prepares a keeper. files needs Locks.
 func New(files conf.Files, guests Guests, log *slog.Logger) *Keeper {
-	files.LockWait = 10 * time.Minute // longer than a start with its hookscript
 	k := &Keeper{
-		files: files, guests: guests, log: log, events: make(chan string, 1024), slots: make(chan struct{}, maxMoves),
+		files: files, agentFiles: files, guests: guests, log: log, events: make(chan string, 1024), slots: make(chan struct{}, maxMoves),
 		straysChanged: make(chan struct{}, 1), strays: map[uint32]bool{},
 	}
+	k.files.LockWait = 10 * time.Minute // longer than a start with its hookscript
 	k.migrations.Backoff, k.migrations.Log = backoff, log
 	k.migrations.Ended = func(m *migration, _, _ error) { k.Wake(m.vmid) }
 	records := holder.Watch(files.Tree, files.Node, k.isHere)
@@ -114,15 +115,6 @@ func (k *Keeper) Wake(vmid uint32) {
 	select {
 	case k.events <- strconv.FormatUint(uint64(vmid), 10):
 	default:
-	}
-}
-
-// Suspend tells the keeper that the agent works on a guest, until resume is called.
-func (k *Keeper) Suspend(vmid uint32) (resume func()) {
-	k.working.Store(vmid, nil)
-	return func() {
-		k.working.Delete(vmid)
-		k.Wake(vmid)
 	}
 }
 
