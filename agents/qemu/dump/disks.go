@@ -144,13 +144,15 @@ func (w *work) activate(ctx context.Context, d disk) (storage.Blockdev, error) {
 			return storage.Blockdev{}, err
 		}
 	}
-	return w.blockdev(d)
+	return w.blockdev(ctx, d)
 }
 
 // blockdev returns how QEMU opens an active disk.
-func (w *work) blockdev(d disk) (storage.Blockdev, error) {
+func (w *work) blockdev(ctx context.Context, d disk) (storage.Blockdev, error) {
 	if d.storage == "" {
-		return storage.PathBlockdev(d.volume, d.format)
+		return storage.Inspect(ctx, w.Catalog, d.volume, func(context.Context) (storage.Blockdev, error) {
+			return storage.PathBlockdev(d.volume, d.format)
+		})
 	}
 	return w.Catalog.Blockdev(d.volume, "")
 }
@@ -190,9 +192,10 @@ func (w *work) checkImages(ctx context.Context) error {
 		if d.format == "raw" {
 			continue
 		}
-		b, err := w.blockdev(d)
-		if err != nil {
-			continue // a running QEMU can still read a file that was deleted or replaced
+		b, err := w.blockdev(ctx, d)
+		if err != nil { // a running QEMU can still read a file that was deleted or replaced
+			w.Log.Warnf("%s: cannot check whether the image file is complete: %v", d.Key, err)
+			continue
 		}
 		damage, err := storage.Inspect(ctx, w.Catalog, d.volume, func(context.Context) (damage, err error) {
 			return image.CheckComplete(b.Path, b.Format, b.Dependencies), nil
