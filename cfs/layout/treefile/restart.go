@@ -74,10 +74,9 @@ type treeState struct {
 
 func (t *awaitedTree) look() treeState {
 	var nodes unix.Statx_t
-	var err error = unix.EINTR
-	for errors.Is(err, unix.EINTR) { // forced, because the kernel remembers the attributes of a daemon that has died
-		err = unix.Statx(unix.AT_FDCWD, filepath.Join(t.path, "nodes"), unix.AT_STATX_FORCE_SYNC, unix.STATX_MODE|unix.STATX_MNT_ID_UNIQUE, &nodes)
-	}
+	_, err := retryInterrupted(func() (int, error) { // forced, because the kernel remembers the attributes of a daemon that has died
+		return 0, unix.Statx(unix.AT_FDCWD, filepath.Join(t.path, "nodes"), unix.AT_STATX_FORCE_SYNC, unix.STATX_MODE|unix.STATX_MNT_ID_UNIQUE, &nodes)
+	})
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err != nil {
