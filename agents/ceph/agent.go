@@ -5,7 +5,6 @@
 package ceph
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -13,7 +12,8 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
-	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"etcpve/agents/ceph/client"
 	"etcpve/agents/ceph/daemon"
@@ -33,9 +33,6 @@ import (
 // maxRounds is how often a run plans anew. A new node takes about ten rounds from its first
 // file to its storages.
 const maxRounds = 50
-
-// leaveTimeout is how long a shutdown waits for Ceph to take the flag noout.
-const leaveTimeout = 20 * time.Second
 
 // Options say where the agent works.
 type Options struct {
@@ -58,6 +55,7 @@ type Agent struct {
 	forecaster   placement.Forecaster
 	attempts     attempts
 	shuttingDown atomic.Bool
+	nooutLock    *semaphore.Weighted           // keeps Leave and clearNoout apart
 	snapshot     atomic.Pointer[state.Cluster] // the last one observed
 	workingConf  atomic.Pointer[[]byte]        // the last ceph.conf with which a new client has connected, and its name
 	soundKeys    soundKeys
@@ -65,7 +63,7 @@ type Agent struct {
 
 // New returns the agent.
 func New(o Options) *Agent {
-	a := &Agent{Options: o, ceph: client.New(o.Tree)}
+	a := &Agent{Options: o, ceph: client.New(o.Tree), nooutLock: semaphore.NewWeighted(1)}
 	a.attempts.failed.Backoff = backoff
 	a.forecaster.Ceph, a.forecaster.Runner = a.ceph, o.Machine.Runner
 	a.guard = safety.Guard{Tree: o.Tree, Ceph: a.ceph}
@@ -85,24 +83,6 @@ func (a *Agent) Run(ctx context.Context) error {
 
 // Close ends the connection to Ceph.
 func (a *Agent) Close() { a.ceph.Close() }
-
-// Leave sets noout for this node if it is shutting down. A failure does not hold the shutdown up.
-func (a *Agent) Leave(ctx context.Context) error {
-	if records, _ := a.disks.Records(); len(records) == 0 || !a.GoesDown(ctx) {
-		return nil
-	}
-	a.shuttingDown.Store(true)
-	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
-	defer cancel()
-	c, err := state.Read(ctx, a.ceph)
-	if err == nil {
-		err = a.run(ctx, safety.SetNoout(c, a.Node, cmp.Or(safety.NooutReason(c, a.Node), safety.Shutdown))...)
-	}
-	if err != nil {
-		a.Log.Warn("noout is not set for the shutdown", "err", err)
-	}
-	return nil
-}
 
 func (a *Agent) path(name string) string { return filepath.Join(a.Tree, name) }
 

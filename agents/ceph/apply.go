@@ -49,7 +49,7 @@ func (a *Agent) apply(ctx context.Context, action plan.Action) error {
 		plan.RunCommands: a.runCommands, plan.EditSection: a.editSection,
 		plan.Initialize: a.initialize, plan.FinishBootstrap: a.finishBootstrap, plan.Adopt: a.adopt, plan.SyncConf: a.syncConf, plan.SetUpNode: a.setUpNode,
 		plan.CreateFirstMonitor: a.createFirstMonitor, plan.CreateMonitor: a.createMonitor, plan.RemoveMonitor: a.removeMonitor, plan.DiscardMonitor: a.discardMonitor,
-		plan.CreateService: a.createService, plan.RemoveService: a.removeService, plan.Start: a.start, plan.Stop: a.stop,
+		plan.CreateService: a.createService, plan.RemoveService: a.removeService, plan.Start: a.start, plan.Stop: a.stop, plan.ClearNoout: a.clearNoout,
 		plan.ClaimOSD: a.claimOSD, plan.RememberOSD: a.rememberOSD, plan.CreateOSD: a.createOSD,
 		plan.StopDrained: a.stopDrained, plan.DestroyOSD: a.destroyOSD, plan.EraseOSD: a.eraseOSD,
 		plan.DestroyPool: a.destroyPool, plan.FollowRename: a.followRename, plan.DestroyFS: a.destroyFS,

@@ -29,6 +29,7 @@ const (
 	DiscardMonitor     // Daemon: the local data of one that has left the cluster
 	Start              // Daemon, and Record for an OSD
 	Stop               // Daemon
+	ClearNoout         // Node, Epoch
 
 	ClaimOSD    // OSD; Record has the number, and the UUID if the OSD exists already
 	RememberOSD // Record
@@ -62,6 +63,7 @@ type Action struct {
 	Storage  Storage
 
 	FormerName string
+	Epoch      int // of the OSD map on which the action was planned
 
 	Cluster cephcluster.Cluster
 	Node    cephcluster.Node

@@ -171,7 +171,7 @@ func (p *planner) planNoout(n cephcluster.Node) {
 	case !local && claimed != safety.Maintenance:
 		p.wait("noout is set until %s is back from its %s", n.Name, claimed)
 	default:
-		p.do(commands(step("unset", object, "the "+claimed+" is over"), safety.ClearNoout(p.Ceph, n.Name)...))
+		p.do(Action{Kind: ClearNoout, Node: n, Epoch: p.Ceph.OSDMap.Epoch, Step: step("unset", object, "the "+claimed+" is over")})
 	}
 }
 

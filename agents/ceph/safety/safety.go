@@ -16,7 +16,7 @@ import (
 	"etcpve/cfs/format/view"
 )
 
-// stepLock is the cluster lock of whoever adds, stops or removes a daemon.
+// stepLock is the cluster lock of whoever adds, stops or removes a daemon, or clears noout.
 const stepLock = "ceph-step"
 
 // turnTimeout is how long a node waits for its turn before it does other work.
