@@ -49,7 +49,7 @@ func Table(o Options) []method.Method {
 		return keys.With(schema.Keys{"path": schema.Text().Long(4096).Must().Help("Path of the file, relative to /etc/pve.")})
 	}
 	read := schema.Keys{"digest": schema.Text().Long(64).Must().Help("Digest of the file when you read it. The save is refused if the file has changed since. Use an empty digest for a file that did not exist.")}
-	unchanged := schema.Keys{"digest": schema.Text().Long(64).Help("Refuse the change if the file's current digest differs from this one. This detects concurrent edits.")}
+	unchanged := schema.Keys{"digest": schema.Digest(64)}
 	text := schema.Keys{"text": schema.Text().Must().Help("The complete new content of the file.")}
 	version := schema.Integer().Min(0).Help("Return the file's content at this version number.")
 	return method.Table(nil, append([]method.Method{

@@ -61,7 +61,7 @@ func (d domain) jobs() []method.Method {
 		{At: "PUT" + at + "/{id}", Text: "Change a backup job.", Do: method.Silent(d.change), Needs: modify, Authorize: d.mayChangeJob,
 			Keys: taken.With(id).With(schema.Keys{
 				"delete": schema.Named("pve-configid-list").Help("Names of the settings to delete, separated by commas."),
-				"digest": schema.Text().Long(64).Help("Refuse the change if the file's current digest differs from this one. This detects concurrent edits."),
+				"digest": schema.Digest(64),
 			})},
 		{At: "DELETE" + at + "/{id}", Text: "Delete a backup job.", Do: method.Silent(d.remove), Needs: modify, Keys: id},
 		{At: "GET" + at + "/{id}/included_volumes", Text: "Show which guest volumes a backup job includes and which it excludes.", Do: d.included, Needs: audit, Keys: id},

@@ -68,7 +68,7 @@ func called(longest int) *schema.Property {
 }
 
 func digest() schema.Keys {
-	return schema.Keys{"digest": schema.Text().Long(64).Help("Refuse the change if the file's current digest differs from this one. This detects concurrent edits.")}
+	return schema.Keys{"digest": schema.Digest(64)}
 }
 
 // common are the methods that all scopes have.

@@ -150,6 +150,6 @@ func rule() schema.Keys {
 func deletable(keys schema.Keys) schema.Keys {
 	return keys.With(schema.Keys{
 		"delete": schema.Named("pve-configid-list").Long(4096).Help("Names of the settings to delete, separated by commas."),
-		"digest": schema.Text().Long(64).Help("Refuse the change if the file's current digest differs from this one. This detects concurrent edits."),
+		"digest": schema.Digest(64),
 	})
 }

@@ -25,16 +25,13 @@ import (
 // those of the machine.
 func (d domain) settings() []method.Method {
 	audit, modify := method.On("/nodes/{node}", "Sys.Audit"), method.On("/nodes/{node}", "Sys.Modify")
-	digest := func(longest int) *schema.Property {
-		return schema.Text().Long(longest).Help("Refuse the change if the file's current digest differs from this one. This detects concurrent edits.")
-	}
 	return []method.Method{
 		{At: "GET /nodes/{node}/config", Tool: "pvenode config get", Text: "Show the configuration of a node.", OnNode: true, Do: d.config, Needs: method.On("/", "Sys.Audit"),
 			Keys: schema.Keys{"property": schema.Choice(slices.Sorted(maps.Keys(definitions.Node))...).Else("all").Help("Return only this setting.")}},
 		{At: "PUT /nodes/{node}/config", Tool: "pvenode config set", Text: "Change the configuration of a node.", OnNode: true, Do: method.Silent(d.setConfig), Needs: method.On("/", "Sys.Modify"),
 			Keys: definitions.Node.With(schema.Keys{
 				"delete": schema.Named("pve-configid-list").Help("Names of the settings to delete, separated by commas."),
-				"digest": digest(40),
+				"digest": schema.Digest(40),
 			})},
 		{At: "GET /nodes/{node}/dns", Text: "Show the DNS servers and the search domain of a node.", OnNode: true, Do: d.dns, Needs: audit},
 		{At: "PUT /nodes/{node}/dns", Text: "Set the DNS servers and the search domain of a node.", OnNode: true, Do: method.Silent(d.setDNS), Needs: modify, Keys: schema.Keys{
@@ -46,7 +43,7 @@ func (d domain) settings() []method.Method {
 		{At: "GET /nodes/{node}/hosts", Text: "Read the /etc/hosts file of a node.", OnNode: true, Do: d.hosts, Needs: method.On("/", "Sys.Audit")},
 		{At: "POST /nodes/{node}/hosts", Text: "Replace the /etc/hosts file of a node.", OnNode: true, Do: method.Silent(d.setHosts), Needs: modify, Keys: schema.Keys{
 			"data":   schema.Text().Must().Help("The whole content of /etc/hosts."),
-			"digest": digest(64),
+			"digest": schema.Digest(64),
 		}},
 		{At: "PUT /nodes/{node}/time", Text: "Set the time zone of a node.", OnNode: true, Do: method.Silent(d.setZone), Needs: modify, Keys: schema.Keys{
 			"timezone": schema.Text().Must().Help("Name of the time zone, such as Europe/Vienna."),

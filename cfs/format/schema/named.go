@@ -38,6 +38,11 @@ func Integer() *Property { return &Property{Type: "integer", Optional: true} }
 // Number is a number that may have a fraction.
 func Number() *Property { return &Property{Type: "number", Optional: true} }
 
+// Digest returns the parameter that refuses a change if the file was saved since the caller read it.
+func Digest(maxLength int) *Property {
+	return Text().Long(maxLength).Help("Refuse the change if the file's current digest differs from this one. This detects concurrent edits.")
+}
+
 // Must makes the setting required.
 func (p *Property) Must() *Property { p.Optional = false; return p }
 

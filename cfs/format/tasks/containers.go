@@ -65,11 +65,11 @@ func containerChangeTypes() []Type {
 				"volume":        schema.Choice(volumes...).Must().Help("Configuration key of the volume, such as rootfs or mp0."),
 				"storage":       storageID("The target storage."),
 				"delete":        schema.Bool().Else(0).Help("Delete the source volume after the move. By default, it is kept as an unused volume."),
-				"digest":        digest(),
+				"digest":        schema.Digest(40),
 				"bwlimit":       bandwidth(layout.LXC),
 				"target-vmid":   VMID().Help("VMID of the container to reassign the volume to."),
 				"target-volume": schema.Choice(volumes...).Help("Configuration key of the volume in the target container, such as mp1."),
-				"target-digest": digest().Help("Refuse the change if the digest of the target container's configuration differs from this one."),
+				"target-digest": schema.Digest(40).Help("Refuse the change if the digest of the target container's configuration differs from this one."),
 			},
 			Extra: schema.Keys{
 				"volume":      schema.Choice(volumes...).Help("An alias for disk."),

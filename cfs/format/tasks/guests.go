@@ -37,7 +37,7 @@ func ResizeKeys(kind layout.Kind) schema.Keys {
 	keys := schema.Keys{
 		"disk":   schema.Choice(Drives(kind)...).Must().Help("Configuration key of the disk, such as scsi0 for a VM or rootfs for a container."),
 		"size":   schema.Matching(`\+?\d+(\.\d+)?[KMGT]?`).Must().Help("The new size, such as 32G, or the amount to add, such as +8G."),
-		"digest": digest(),
+		"digest": schema.Digest(40),
 	}
 	if kind == layout.QEMU {
 		keys["skiplock"] = SkipLock()
@@ -63,7 +63,7 @@ func changeKeys(kind layout.Kind) schema.Keys {
 	return Settable(kind).With(schema.Keys{
 		"delete": schema.Named("pve-configid-list").Help("Names of the settings to delete. A deleted disk becomes an unused disk; deleting an unused disk deletes its data."),
 		"revert": schema.Named("pve-configid-list").Help("Names of the settings whose pending changes are discarded."),
-		"digest": digest(),
+		"digest": schema.Digest(40),
 	})
 }
 

@@ -45,10 +45,6 @@ func timeout() *schema.Property {
 	return schema.Integer().Min(0).Help("Timeout in seconds.")
 }
 
-func digest() *schema.Property {
-	return schema.Text().Long(40).Help("Refuse the change if the file's current digest differs from this one. This detects concurrent edits.")
-}
-
 // bandwidth is the rule of how fast volumes are copied. The methods of containers take a fraction.
 func bandwidth(kind layout.Kind) *schema.Property {
 	if kind == layout.LXC {
