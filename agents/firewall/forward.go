@@ -29,7 +29,7 @@ func (b *builder) hostForward() {
 	var c Chain
 	b.hostRules(&c, p)
 	b.guardPeers(&c)
-	b.policy(&c, p, option(b.in.Cluster, "policy_forward", "ACCEPT"))
+	b.policy(&c, p, policyOf(b.in.Cluster, "policy_forward"))
 	b.chains[p.chain] = c
 }
 
@@ -63,7 +63,7 @@ func (b *builder) guardPeers(c *Chain) {
 	p.only, p.management = anyInterface, b.managementIn
 	b.rules(&in, p, b.in.Cluster, b.in.Cluster.Rules)
 	p.management(&in)
-	b.policy(&in, p, option(b.in.Cluster, "policy_in", "DROP"))
+	b.policy(&in, p, policyOf(b.in.Cluster, "policy_in"))
 	b.chains[chainPeerPorts], b.chains[chainPeerIn] = ports, in
 }
 

@@ -69,7 +69,7 @@ func (b *builder) entering(g Guest, n NIC) {
 	b.dhcp(&c, g, accept, 0, 1)
 	b.neighbours(&c, p.accept, option(g.Rules, "ndp", "1"), neighbourTypes)
 	b.rules(&c, p, g.Rules, g.Rules.Rules)
-	b.policy(&c, p, option(g.Rules, "policy_in", "DROP"))
+	b.policy(&c, p, policyOf(g.Rules, "policy_in"))
 	b.chains[p.chain] = c
 }
 
@@ -101,7 +101,7 @@ func (b *builder) leaving(g Guest, n NIC) {
 	c.add(clearMark)
 	b.neighbours(&c, p.accept, option(g.Rules, "ndp", "1"), types)
 	b.rules(&c, p, g.Rules, g.Rules.Rules)
-	b.policy(&c, p, option(g.Rules, "policy_out", "ACCEPT"))
+	b.policy(&c, p, policyOf(g.Rules, "policy_out"))
 	b.chains[p.chain] = c
 }
 

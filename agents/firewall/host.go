@@ -54,7 +54,7 @@ func (b *builder) hostIn() {
 	p.management(&c)
 	b.corosync(&c, p.accept, source, dest)
 	b.openings(&c, p.accept, p.way, false)
-	b.policy(&c, p, option(b.in.Cluster, "policy_in", "DROP"))
+	b.policy(&c, p, policyOf(b.in.Cluster, "policy_in"))
 	b.chains[p.chain] = c
 }
 
@@ -73,7 +73,7 @@ func (b *builder) hostOut() {
 	p.management(&c)
 	b.corosync(&c, p.accept, dest, source)
 	b.openings(&c, p.accept, p.way, false)
-	b.policy(&c, p, option(b.in.Cluster, "policy_out", "ACCEPT"))
+	b.policy(&c, p, policyOf(b.in.Cluster, "policy_out"))
 	b.chains[p.chain] = c
 }
 

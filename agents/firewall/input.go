@@ -113,6 +113,9 @@ func option(d *fw.Document, name, preset string) string {
 	return preset
 }
 
+// policyOf returns the action that an option such as policy_in gives to packets that match no rule.
+func policyOf(d *fw.Document, name string) string { return option(d, name, fw.DefaultPolicy(name)) }
+
 // rulesOf returns the rules of a document that may be missing.
 func rulesOf(d *fw.Document) []fw.Rule {
 	if d == nil {

@@ -24,7 +24,7 @@ func (b *builder) vnets(forward *Chain) {
 		var c Chain
 		b.neighbours(&c, p.accept, "1", []string{"neighbour-solicitation", "neighbour-advertisement"}) // as ARP does
 		b.rules(&c, p, v.Rules, v.Rules.Rules)
-		b.policy(&c, p, option(v.Rules, "policy_forward", "ACCEPT"))
+		b.policy(&c, p, policyOf(v.Rules, "policy_forward"))
 		b.chains[p.chain] = c
 
 		forward.add(jump(p.chain), inInterface(v.Name), bridged{})

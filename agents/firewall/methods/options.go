@@ -20,9 +20,9 @@ func optionKeys(kind firewall.Scope) schema.Keys {
 		keys = schema.Keys{
 			"ebtables":       schema.Bool().Else(1).Help("Enable layer 2 filtering with ebtables."),
 			"enable":         schema.Integer().Min(0).Else(0).Help("Enable the firewall at this level. Nothing is filtered unless it is also enabled for the cluster."),
-			"policy_in":      policy().Else("DROP").Help("Action for incoming packets that match no rule."),
-			"policy_out":     policy().Else("ACCEPT").Help("Action for outgoing packets that match no rule."),
-			"policy_forward": schema.Choice("ACCEPT", "DROP").Else("ACCEPT").Help("Action for forwarded packets that match no rule."),
+			"policy_in":      policy().Else(firewall.DefaultPolicy("policy_in")).Help("Action for incoming packets that match no rule."),
+			"policy_out":     policy().Else(firewall.DefaultPolicy("policy_out")).Help("Action for outgoing packets that match no rule."),
+			"policy_forward": schema.Choice("ACCEPT", "DROP").Else(firewall.DefaultPolicy("policy_forward")).Help("Action for forwarded packets that match no rule."),
 			"log_ratelimit": schema.Nested(schema.Keys{
 				"burst":  schema.Integer().Min(0).Else(5).Help("Number of packets that are logged before the rate limit applies."),
 				"enable": schema.Bool().Else(1).Must().Bare().Help("Limit the rate of log messages."),
@@ -62,8 +62,8 @@ func optionKeys(kind firewall.Scope) schema.Keys {
 			"log_level_out": level().Help("Log level for outgoing packets that the default policy blocks; the default is nolog."),
 			"macfilter":     schema.Bool().Else(1).Help("Prevent MAC spoofing: drop the guest's frames with another source MAC address."),
 			"ndp":           schema.Bool().Else(1).Help("Allow IPv6 neighbor discovery (NDP)."),
-			"policy_in":     policy().Else("DROP").Help("Action for incoming packets that match no rule."),
-			"policy_out":    policy().Else("ACCEPT").Help("Action for outgoing packets that match no rule."),
+			"policy_in":     policy().Else(firewall.DefaultPolicy("policy_in")).Help("Action for incoming packets that match no rule."),
+			"policy_out":    policy().Else(firewall.DefaultPolicy("policy_out")).Help("Action for outgoing packets that match no rule."),
 			"radv":          schema.Bool().Help("Allow the guest to send IPv6 router advertisements."),
 		}
 	}

@@ -8,6 +8,14 @@ import (
 	"etcpve/cfs/format/lazyregexp"
 )
 
+// DefaultPolicy returns the value of policy_in, policy_out or policy_forward in a file that does not set it.
+func DefaultPolicy(option string) string {
+	if option == "policy_out" || option == "policy_forward" {
+		return "ACCEPT"
+	}
+	return "DROP"
+}
+
 // A form tells the values that an option may have from all others.
 type form interface{ MatchString(value string) bool }
 
