@@ -41,10 +41,8 @@ func (c *Cluster) keepCertificates(ctx context.Context) {
 			c.log.Error("cannot renew the certificates", "node", c.config.Node, "err", err)
 		}
 		said = fmt.Sprint(err)
-		select {
-		case <-ctx.Done():
+		if sleep(ctx, wait) != nil {
 			return
-		case <-time.After(wait):
 		}
 	}
 }

@@ -92,10 +92,7 @@ func (c *Cluster) sortKept(ctx context.Context) {
 		if err != nil || len(waiting) == 0 {
 			return
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(sortEvery):
-		}
+		_ = sleep(ctx, sortEvery) // the loop checks ctx
 		if s := c.order.Status(); c.fresh.Load() || !s.Quorate || s.Applied == 0 || s.Applied < max(s.Commit, c.relay.known.Load()) {
 			continue
 		}
@@ -151,12 +148,7 @@ func (c *Cluster) sort(dir string) (left []string, err error) {
 // the logs of both sides, until ctx ends.
 func (c *Cluster) accuse(ctx context.Context, peers *peer.Peers) {
 	told := map[string]bool{}
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(accuseEvery):
-		}
+	for sleep(ctx, accuseEvery) == nil {
 		index := c.order.Status().Split
 		if index == 0 {
 			continue

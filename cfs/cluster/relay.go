@@ -117,10 +117,7 @@ func (c *Cluster) herald(ctx context.Context, gossip *membership.Gossip) {
 				c.log.Warn("cannot announce the log index", "index", s.Applied, "err", err)
 			}
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(heraldEvery):
-		}
+		_ = sleep(ctx, heraldEvery) // the loop checks ctx
 	}
 }
 
@@ -135,10 +132,7 @@ func (c *Cluster) catchUp(ctx context.Context, peers *peer.Peers) {
 		}
 		wait, useless := relayGrace, map[string]bool{}
 		for try := 0; try < relayTries && ctx.Err() == nil; try++ {
-			select {
-			case <-ctx.Done():
-			case <-time.After(wait):
-			}
+			_ = sleep(ctx, wait) // the loop checks ctx
 			if s := c.order.Status(); s.Commit >= c.relay.known.Load() || c.fresh.Load() || s.Split > 0 || s.Full {
 				break
 			}
