@@ -7,10 +7,8 @@ import (
 	"io/fs"
 	"maps"
 	"os"
-	"os/user"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"etcpve/agents/kit/host"
@@ -21,22 +19,12 @@ import (
 // User is the Unix user and group of Ceph's daemons.
 const User = "ceph"
 
-func lookUpUser() (uid, gid int, err error) {
-	account, err := user.Lookup(User)
-	if err != nil {
-		return 0, 0, err
-	}
-	uid, _ = strconv.Atoi(account.Uid)
-	gid, _ = strconv.Atoi(account.Gid)
-	return uid, gid, nil
-}
-
 // Own gives a file, or a directory with all in it, to Ceph's user.
 func (m *Machine) Own(path string) error {
 	if m.Root != "" {
 		return nil
 	}
-	uid, gid, err := lookUpUser()
+	uid, gid, err := host.LookUpUser(User)
 	if err != nil {
 		return err
 	}
@@ -121,7 +109,7 @@ func (m *Machine) saveManagerConf() error {
 	if err := statefile.Write(m.Root+managerConf, []byte(content), 0o640); err != nil || m.Root != "" {
 		return err
 	}
-	_, gid, err := lookUpUser()
+	_, gid, err := host.LookUpUser(User)
 	if err != nil {
 		return err
 	}

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/user"
-	"strconv"
 	"syscall"
+
+	"etcpve/agents/kit/host"
 )
 
 // userName is the user and the group of the front.
@@ -14,11 +14,8 @@ const userName = "www-data"
 
 // account returns the IDs of the front's user, or those that Debian gives it.
 func account() (uid, gid int) {
-	if u, err := user.Lookup(userName); err == nil {
-		uid, _ = strconv.Atoi(u.Uid)
-		gid, _ = strconv.Atoi(u.Gid)
-	}
-	if uid == 0 || gid == 0 {
+	uid, gid, err := host.LookUpUser(userName)
+	if err != nil || uid == 0 || gid == 0 {
 		return 33, 33
 	}
 	return uid, gid

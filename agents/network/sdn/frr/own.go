@@ -5,10 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/user"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"etcpve/agents/kit/host"
@@ -43,11 +41,10 @@ func (s Suite) loadOwn(ctx context.Context, text string, daemons []string) error
 }
 
 func (s Suite) writeOwnFiles(text string) error {
-	account, err := user.Lookup("frr")
+	_, gid, err := host.LookUpUser("frr")
 	if err != nil {
 		return fmt.Errorf("the daemons of FRR run as its user: %w", err)
 	}
-	gid, _ := strconv.Atoi(account.Gid)
 	// The sticky bit keeps the daemons from replacing the files that root writes and runs.
 	return errors.Join(os.Chown(s.Dir, 0, gid), os.Chmod(s.Dir, 0o770|os.ModeSticky),
 		os.WriteFile(s.file("frr.conf"), []byte(text), 0o600), os.WriteFile(s.file("vtysh.conf"), []byte("service integrated-vtysh-config\n"), 0o600))
