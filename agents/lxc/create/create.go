@@ -156,7 +156,7 @@ func (w work) repair(ctx context.Context) error {
 func (w work) defaults(s *guest.Section) {
 	for key, value := range map[string]string{
 		"hostname": fmt.Sprintf("CT%d", w.VMID), "memory": "512", "swap": "512", "unprivileged": "1",
-		"rootfs": fmt.Sprintf("%s:%d", cmp.Or(w.Text("storage"), "local"), defaultSize),
+		"rootfs": fmt.Sprintf("%s:%d", cmp.Or(w.Text("storage"), defaultStorage), defaultSize),
 	} {
 		if !s.Has(key) {
 			s.Set(key, value)

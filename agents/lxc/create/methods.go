@@ -32,7 +32,7 @@ func (m Maker) Methods(logs string) []method.Method {
 func placeVolumes(values schema.Values) {
 	for key, value := range values {
 		size, _, _ := strings.Cut(value, ",")
-		id := cmp.Or(values["storage"], "local")
+		id := cmp.Or(values["storage"], defaultStorage)
 		if _, _, isNew := guest.NewVolume(id + ":" + size); isNew && guest.IsVolume(layout.LXC, key) {
 			values[key] = id + ":" + value
 		}

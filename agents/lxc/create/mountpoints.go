@@ -15,6 +15,9 @@ import (
 // defaultSize is that of a volume whose size nobody states.
 const defaultSize = 4 // GiB
 
+// defaultStorage gets the volumes of a container if the request names no storage.
+const defaultStorage = "local"
+
 // takeOverVolumes rewrites the root and the mount points in the settings of a backup for the new
 // container. Volumes are made anew, as large as they were; bind and device mount points stay. If
 // the caller has named a rootfs, only the caller's volumes are made, as on Proxmox VE.
@@ -59,10 +62,10 @@ func (w work) restoreStorage(original string) string {
 		s, _, err := w.Catalog.Find(id)
 		return err == nil && s.Keeps(storage.Rootdir) == nil
 	}
-	if w.Text("storage") == "" && !holdsContainers("local") && holdsContainers(original) {
+	if w.Text("storage") == "" && !holdsContainers(defaultStorage) && holdsContainers(original) {
 		return original
 	}
-	return cmp.Or(w.Text("storage"), "local")
+	return cmp.Or(w.Text("storage"), defaultStorage)
 }
 
 // filledVolumes returns the settings without the mount points that nothing is unpacked into: paths
