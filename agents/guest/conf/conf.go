@@ -187,7 +187,7 @@ func (f Files) refused(vmid uint32, content string) error {
 }
 
 func (f Files) about(vmid uint32, err error) error {
-	return fmt.Errorf("%s %d: %w", strings.ToLower(guestkit.Noun(f.Kind)), vmid, err)
+	return fmt.Errorf("%s: %w", guestkit.Label(f.Kind, vmid), err)
 }
 
 // Create writes the configuration of a new guest; a VMID that exists is refused.

@@ -1,6 +1,11 @@
 package guestkit
 
-import "etcpve/cfs/layout"
+import (
+	"fmt"
+	"strings"
+
+	"etcpve/cfs/layout"
+)
 
 // Noun is what messages call a guest of a kind.
 func Noun(kind layout.Kind) string {
@@ -8,6 +13,11 @@ func Noun(kind layout.Kind) string {
 		return "CT"
 	}
 	return "VM"
+}
+
+// Label returns the name of a guest in errors and plans, such as "vm 100".
+func Label(kind layout.Kind, vmid uint32) string {
+	return fmt.Sprintf("%s %d", strings.ToLower(Noun(kind)), vmid)
 }
 
 // LiveMigration returns the parameters with which the agents move a running VM by themselves. Its

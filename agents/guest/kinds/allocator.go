@@ -78,7 +78,7 @@ func (a Wish) String() string {
 
 // Describe returns the step as data.
 func (a Wish) Describe() reconcile.Step {
-	step := reconcile.Step{Object: strings.ToLower(guestkit.Noun(a.Kind)) + " " + fmt.Sprint(a.VMID)}
+	step := reconcile.Step{Object: guestkit.Label(a.Kind, a.VMID)}
 	switch {
 	case a.Grow.Key != "":
 		step.Verb, step.Reason = "grow", "the size of "+a.Grow.Key+" was raised"

@@ -238,7 +238,7 @@ func (g guests) killAll(sids []string) {
 
 func (g guests) kill(at layout.Guest) {
 	if err := g.runners[at.Kind].Kill(at.VMID); err != nil {
-		g.log.Err("%s %d: kill: %v", strings.ToLower(guestkit.Noun(at.Kind)), at.VMID, err)
+		g.log.Err("%s: kill: %v", guestkit.Label(at.Kind, at.VMID), err)
 	}
 }
 

@@ -2,10 +2,8 @@ package cluster
 
 import (
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/plan"
@@ -15,9 +13,7 @@ import (
 )
 
 // objectOf names a guest as its agent does.
-func objectOf(g layout.Guest) string {
-	return fmt.Sprint(strings.ToLower(guestkit.Noun(g.Kind)), " ", g.VMID)
-}
+func objectOf(g layout.Guest) string { return guestkit.Label(g.Kind, g.VMID) }
 
 // leavingGuests returns the guests whose files a change removes: those that it deletes, and those
 // that it moves to another node.

@@ -15,7 +15,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -324,7 +323,7 @@ func (k *Keeper) Plan(d desired, o observed) []action {
 	if v == "" || d.forecast && v != migrate {
 		return nil
 	}
-	return []action{{verb: v, desired: d, volumes: o.Volumes, object: fmt.Sprintf("%s %d", strings.ToLower(guestkit.Noun(k.files.Kind)), d.vmid)}}
+	return []action{{verb: v, desired: d, volumes: o.Volumes, object: guestkit.Label(k.files.Kind, d.vmid)}}
 }
 
 // Apply carries out one step. It changes the record only if that is still the version that was planned with.

@@ -3,7 +3,6 @@ package keeper
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/power"
@@ -24,7 +23,7 @@ type Step struct {
 func (k *Keeper) RunStep(ctx context.Context, s Step) error {
 	unlock, err := k.agentFiles.Lock(ctx, s.VMID)
 	if err != nil {
-		return reconcile.Abandon(fmt.Errorf("%s %d: %w", strings.ToLower(guestkit.Noun(k.files.Kind)), s.VMID, err))
+		return reconcile.Abandon(fmt.Errorf("%s: %w", guestkit.Label(k.files.Kind, s.VMID), err))
 	}
 	defer unlock()
 	k.working.Store(s.VMID, nil)
