@@ -74,8 +74,7 @@ func (n *Node) hasLost(m *raftpb.Message) bool {
 
 // recall looks in a message for signs of a lapse, and reports whether it must not be
 // taken.
-func (n *Node) recall(m *raftpb.Message) (refuse bool) {
-	from := n.believe(m)
+func (n *Node) recall(m *raftpb.Message, from sender) (refuse bool) {
 	switch lasts := n.lapse.since > 0; {
 	case n.saved == 0 && n.hasLost(m): // on its way since before this node began anew
 		return true

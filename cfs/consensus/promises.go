@@ -22,12 +22,14 @@ type promises struct {
 const (
 	fieldPromises = 1000 // of all voters: id, term, index
 	fieldForgot   = 1001 // the sender has a lapse
+	fieldApplied  = 1002 // in a vote request, the sender's last applied entry: term, index
 )
 
 // sender is what a message says of the member that it comes from.
 type sender struct {
-	voters int // that it knows
-	forgot bool
+	voters  int // that it knows
+	forgot  bool
+	applied Mark
 }
 
 // isAfter compares ends of logs as voters do.
@@ -82,6 +84,9 @@ func (n *Node) told(m *raftpb.Message, encoded []byte) []byte {
 	if n.lapse.since > 0 {
 		encoded = protowire.AppendVarint(protowire.AppendTag(encoded, fieldForgot, protowire.VarintType), 1)
 	}
+	if asksForVotes(m) {
+		encoded = n.appendApplied(encoded)
+	}
 	return append(encoded, n.promises.encoded...)
 }
 
@@ -100,6 +105,9 @@ func (n *Node) believe(m *raftpb.Message) sender {
 		case number == fieldPromises && kind == protowire.BytesType:
 			body, _ := protowire.ConsumeBytes(value)
 			from.voters = n.learn(m, body)
+		case number == fieldApplied && kind == protowire.BytesType:
+			body, _ := protowire.ConsumeBytes(value)
+			from.applied = decodeApplied(body)
 		}
 		rest = rest[size:]
 	}

@@ -151,8 +151,15 @@ func (n *Node) step(m *raftpb.Message) {
 		n.log.Error("message refused: no node could apply it", "node", m.GetFrom(), "type", m.GetType().String())
 		return
 	}
-	if n.split > 0 || n.recall(m) {
+	if n.split > 0 {
 		return
+	}
+	from := n.believe(m)
+	if n.recall(m, from) {
+		return
+	}
+	if asksForVotes(m) {
+		n.commitFromVoteRequest(m, from.applied)
 	}
 	if index := n.contradicts(m); index > 0 {
 		n.part(m.GetFrom(), index)
@@ -355,7 +362,7 @@ func (n *Node) install(s *raftpb.Snapshot) error {
 func (n *Node) apply(entries []*raftpb.Entry) error {
 	for len(entries) > 0 {
 		some := entries
-		if i := slices.IndexFunc(entries, func(e *raftpb.Entry) bool { return e.GetType() != raftpb.EntryNormal }); i >= 0 {
+		if i := slices.IndexFunc(entries, changesMembers); i >= 0 {
 			some = entries[:i+1]
 		}
 		entries = entries[len(some):]
@@ -405,7 +412,9 @@ func (n *Node) transmit(messages []*raftpb.Message) {
 	spared := n.spared(messages)
 	for _, m := range messages {
 		silent := n.opt.Transport == nil || n.split > 0 || asksForVotes(m) && !n.mayAsk()
-		if silent || m.GetTo() == n.opt.ID || m.GetType() == raftpb.MsgApp && spared[m.GetTo()] || n.isEcho(m) {
+		isLocal := m.GetTo() == n.opt.ID || m.GetTo() == raft.None
+		isSpared := m.GetType() == raftpb.MsgApp && spared[m.GetTo()]
+		if silent || isLocal || isSpared || n.isEcho(m) {
 			continue
 		}
 		b, err := proto.Marshal(m)
