@@ -27,6 +27,7 @@ import (
 	"etcpve/cfs/consensus"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/join"
+	"etcpve/cfs/layout"
 	"etcpve/cfs/membership"
 	"etcpve/cfs/peer"
 	"etcpve/cfs/status"
@@ -97,6 +98,7 @@ type Cluster struct {
 	joinKey  func() (crypto.Signer, error) // the same for each attempt to join
 	large    chan transfer
 	edited   chan struct{}                                         // the definition in the tree may have changed
+	rekeyed  chan struct{}                                         // layout.GossipKey may have changed
 	routes   atomic.Pointer[map[netip.AddrPort][]membership.Route] // of gossip, by address
 	group    atomic.Pointer[string]                                // to which this run belongs; nil before it has one
 	summoner atomic.Pointer[summoner]                              // nil if no node of another group has asked
@@ -110,6 +112,7 @@ type Cluster struct {
 	gossip     *membership.Gossip
 	formats    map[string]int // the newest format of commands that each member reads; never modified
 	trouble    string         // why not all links of this node are used
+	diverged   []string       // the nodes that run in another group and cannot be taken over; never modified
 }
 
 // New prepares the part of a node, which knows the definition from its home if
@@ -123,9 +126,10 @@ func New(config Config) (*Cluster, error) {
 		seen:  presence.New(config.Now),
 		relay: newRelay(),
 		joins: newJoinQueue(), joinKey: sync.OnceValues(newJoinKey),
-		pieces: pieces{parts: map[string][]byte{}},
-		large:  make(chan transfer, 8),
-		edited: make(chan struct{}, 1),
+		pieces:  pieces{parts: map[string][]byte{}},
+		large:   make(chan transfer, 8),
+		edited:  make(chan struct{}, 1),
+		rekeyed: make(chan struct{}, 1),
 	}
 	c.spread = spread.New(config.Node, config.Store, config.Log, c.seen.IsAlive, c.askStatus, config.Logger)
 	c.fresh.Store(config.Fresh)
@@ -167,13 +171,17 @@ func (c *Cluster) Alive() []string {
 func (c *Cluster) Notice(changes []tree.Change) {
 	signal(c.relay.ahead)
 	signal(c.relay.tell)
-	if slices.ContainsFunc(changes, func(ch tree.Change) bool { return ch.Path == corosync.File || ch.From == corosync.File }) {
+	isRead := func(path string) bool { return path == corosync.File || path == layout.GossipKey }
+	if slices.ContainsFunc(changes, func(ch tree.Change) bool { return isRead(ch.Path) || isRead(ch.From) }) {
 		c.Reread()
 	}
 }
 
-// Reread makes the cluster look at the definition in the tree again.
-func (c *Cluster) Reread() { signal(c.edited) }
+// Reread makes the cluster look at the definition and the gossip key in the tree again.
+func (c *Cluster) Reread() {
+	signal(c.edited)
+	signal(c.rekeyed)
+}
 
 // Tell spreads a value that this node has set.
 func (c *Cluster) Tell(v status.Value) {
@@ -260,6 +268,7 @@ func (c *Cluster) take(ctx context.Context, own corosync.Node) error {
 	working.Go(func() { c.recall(ctx, peers) })
 	working.Go(func() { c.accuse(ctx, peers) })
 	working.Go(func() { c.sortKept(ctx) })
+	working.Go(func() { c.followGossipKey(ctx, gossip, s.secret) })
 	working.Go(func() { gossip.KeepJoined(ctx, time.Second, c.others) })
 	err = c.follow(ctx, s, failed)
 	cancel()

@@ -51,25 +51,49 @@ func (c *Cluster) recall(ctx context.Context, peers *peer.Peers) {
 			return
 		case <-tick.C:
 		}
-		if !c.order.Status().Quorate {
+		var diverged []string
+		if c.order.Status().Quorate {
+			diverged = c.recallOffline(ctx, peers, partings, said)
+		}
+		c.mu.Lock()
+		c.diverged = diverged
+		c.mu.Unlock()
+	}
+}
+
+// recallOffline tries to take over each node that is offline, and returns those that run with another history.
+func (c *Cluster) recallOffline(ctx context.Context, peers *peer.Peers, partings []home.Parting, said map[string]string) (diverged []string) {
+	var asking sync.WaitGroup
+	var mu sync.Mutex // guards said and diverged
+	alive := c.Alive()
+	for _, n := range c.Definition().Nodes {
+		if slices.Contains(alive, n.Name) {
 			continue
 		}
-		var asking sync.WaitGroup
-		var mu sync.Mutex // guards said
-		alive := c.Alive()
-		for _, n := range c.Definition().Nodes {
-			if slices.Contains(alive, n.Name) {
-				continue
+		asking.Go(func() {
+			err := c.takeOver(ctx, peers, n.Name, partings)
+			mu.Lock()
+			defer mu.Unlock()
+			c.tellRecalled(n.Name, err, said)
+			if hasDiverged(err) {
+				diverged = append(diverged, n.Name)
 			}
-			asking.Go(func() {
-				err := c.takeOver(ctx, peers, n.Name, partings)
-				mu.Lock()
-				defer mu.Unlock()
-				c.tellRecalled(n.Name, err, said)
-			})
-		}
-		asking.Wait()
+		})
 	}
+	asking.Wait()
+	slices.Sort(diverged)
+	return diverged
+}
+
+// hasDiverged reports whether an error of takeOver means that only an operator can bring the node back.
+func hasDiverged(err error) bool {
+	return errors.Is(err, errAhead) || errors.Is(err, peer.ErrOtherGroup)
+}
+
+func (c *Cluster) divergedNodes() []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.diverged
 }
 
 // partings returns the groups that this node has left. The one that it is in may be
@@ -88,7 +112,7 @@ func (c *Cluster) tellRecalled(node string, err error, said map[string]string) {
 	switch {
 	case err == nil:
 		c.log.Info("node of the previous group joins this one", "node", node)
-	case errors.Is(err, errAhead) && said[node] != err.Error():
+	case hasDiverged(err) && said[node] != err.Error():
 		said[node] = err.Error()
 		c.log.Error("node of the previous group does not join this one", "node", node, "err", err,
 			"remedy", "save the files that you need from its /etc/pve, then run 'pvecm add --force' on it")

@@ -25,6 +25,7 @@ const retryEvery = 5 * time.Second
 type seat struct {
 	peers  *peer.Peers
 	gossip *membership.Gossip
+	secret []byte        // of the group for which it was taken
 	own    corosync.Node // by the definition that it was taken for
 	first  netip.Addr    // by which the others know this node
 	opened net.Listener  // of first
@@ -48,6 +49,10 @@ func (c *Cluster) places(ctx context.Context, own corosync.Node) (list []netip.A
 
 // sit takes the preferred of the addresses that can be had; reseat takes the others.
 func (c *Cluster) sit(ctx context.Context, own corosync.Node) (s *seat, err error) {
+	secret, err := c.config.Home.Secret()
+	if err != nil {
+		return nil, err
+	}
 	list, err := c.places(ctx, own)
 	for _, a := range list {
 		l, e := c.listen(ctx, a)
@@ -55,13 +60,13 @@ func (c *Cluster) sit(ctx context.Context, own corosync.Node) (s *seat, err erro
 			err = errors.Join(err, e)
 			continue
 		}
-		gossip, e := c.startGossip(a)
+		gossip, e := c.startGossip(a, c.gossipKey(secret))
 		if e != nil {
 			err = errors.Join(err, e, l.Close())
 			continue
 		}
 		peers := peer.New(c.config.Node, c, c, c.doorman(), c.log)
-		return &seat{peers: peers, gossip: gossip, own: own, first: a, opened: l, stops: map[netip.Addr]func(){}}, nil
+		return &seat{peers: peers, gossip: gossip, secret: secret, own: own, first: a, opened: l, stops: map[netip.Addr]func(){}}, nil
 	}
 	return nil, err
 }
@@ -191,13 +196,9 @@ func isLocal(a netip.Addr) bool {
 	})
 }
 
-func (c *Cluster) startGossip(a netip.Addr) (*membership.Gossip, error) {
-	secret, err := c.config.Home.Secret()
-	if err != nil {
-		return nil, err
-	}
+func (c *Cluster) startGossip(a netip.Addr, key []byte) (*membership.Gossip, error) {
 	return membership.Start(membership.Config{
-		Node: c.config.Node, Listen: []netip.AddrPort{netip.AddrPortFrom(a, c.gossipPort())}, Key: secret, Timing: c.gossipTiming(), Log: c.log, Now: c.config.Now,
+		Node: c.config.Node, Listen: []netip.AddrPort{netip.AddrPortFrom(a, c.gossipPort())}, Key: key, Timing: c.gossipTiming(), Log: c.log, Now: c.config.Now,
 		Announce: c.announcement(), Allowed: c.mayGossip,
 		Routes: func(to netip.AddrPort) []membership.Route { return (*c.routes.Load())[to] },
 	}, carrier{c})
@@ -206,14 +207,22 @@ func (c *Cluster) startGossip(a netip.Addr) (*membership.Gossip, error) {
 // announcedKeyLen is how many characters of the sum of its key a node announces.
 const announcedKeyLen = 16
 
+// featureGossipKey is the bit that a node announces if it reads layout.GossipKey.
+const featureGossipKey = 1
+
 // announcement returns what the others learn when this node arrives: the newest format of commands
-// that it reads, and the start of the sum of its key. Older releases announce less.
+// that it reads, the start of the sum of its key, and a byte of features. Older releases announce less.
 func (c *Cluster) announcement() []byte {
 	announced := []byte{command.NewestFormat}
 	if cert, err := c.config.Home.Certificate(); err == nil {
 		announced = append(announced, join.KeyOf(cert.RawSubjectPublicKeyInfo)[:announcedKeyLen]...)
+		announced = append(announced, featureGossipKey)
 	}
 	return announced
+}
+
+func hasFeature(announced []byte, feature byte) bool {
+	return len(announced) > 1+announcedKeyLen && announced[1+announcedKeyLen]&feature != 0
 }
 
 // mayGossip reports whether a machine is a member, and not one that had a member's name before.

@@ -234,6 +234,7 @@ type Report struct {
 	Trouble   string   `json:"trouble"`            // why this node does not use all its links
 	Split     bool     `json:"split"`              // a majority has another history than this node
 	Survivor  string   `json:"survivor,omitempty"` // a node that has gone on in another group
+	Diverged  []string `json:"diverged,omitempty"` // nodes that run in another group, with a history of their own
 	Forgot    bool     `json:"forgot"`             // this node lacks what it had confirmed, and does not vote
 	Full      bool     `json:"full"`               // this node's disk has no room for what the others save
 	Estranged string   `json:"estranged"`          // why this node has no part in the cluster of its tree
@@ -273,7 +274,7 @@ func (c *Cluster) Report() Report {
 	d, s, alive, ways := c.Definition(), c.order.Status(), c.Alive(), c.ways()
 	r := Report{Cluster: d.Cluster, Version: d.Version, Node: c.config.Node, Began: c.began, Quorate: s.Quorate, Term: s.Term, Applied: s.Applied,
 		Wanted: c.wanted(d), Trouble: c.troubled(), Estranged: c.estranged(), Expired: c.expired(), Clocks: c.wrongClocks(),
-		Split: s.Split > 0, Forgot: s.Forgot, Full: s.Full, Removed: c.isRemoved(), Survivor: c.survivor()}
+		Split: s.Split > 0, Forgot: s.Forgot, Full: s.Full, Removed: c.isRemoved(), Survivor: c.survivor(), Diverged: c.divergedNodes()}
 	if n, ok := d.Decider(); ok {
 		r.Decider = n.Name
 	}

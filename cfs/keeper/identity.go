@@ -14,8 +14,8 @@ import (
 // authorityFiles are the cluster CA.
 var authorityFiles = []string{"pve-root-ca.pem", "priv/pve-root-ca.key"}
 
-// keyFiles sign tickets and forms, and encrypt the secrets of tasks.
-var keyFiles = []string{"authkey.pub", "priv/authkey.key", "pve-www.key", secret.KeyFile}
+// keyFiles sign tickets and forms, and encrypt the secrets of tasks and the gossip.
+var keyFiles = []string{"authkey.pub", "priv/authkey.key", "pve-www.key", secret.KeyFile, layout.GossipKey}
 
 // nodeFiles identify a node to clients and to the other nodes.
 var nodeFiles = []string{"pve-ssl.pem", "pve-ssl.key", "ssh_known_hosts"}

@@ -33,6 +33,9 @@ const TestSpeed = "ETCPVE_TEST_SPEED"
 // LockDir holds the cluster-wide locks, one directory each.
 const LockDir = "priv/lock"
 
+// GossipKey is the optional file whose content goes into the key that encrypts the nodes' gossip.
+const GossipKey = "priv/gossip.key"
+
 // PowerDir holds the desired run state of each guest in a file named after its VMID.
 const PowerDir = "power"
 

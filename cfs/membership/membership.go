@@ -86,6 +86,7 @@ func (t Timing) Slower() Timing {
 type Gossip struct {
 	list    *memberlist.Memberlist
 	queue   *memberlist.TransmitLimitedQueue
+	keys    *memberlist.Keyring
 	carrier Carrier
 	config  Config
 	changed chan struct{}
@@ -130,7 +131,7 @@ func Start(config Config, carrier Carrier) (*Gossip, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("cannot start the cluster's membership (gossip) service: %w", err), c.Transport.Shutdown())
 	}
-	g.list = list
+	g.list, g.keys = list, c.Keyring
 	return g, nil
 }
 

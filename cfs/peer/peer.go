@@ -307,7 +307,7 @@ func (p *Peers) welcome(ctx context.Context, raw net.Conn) (*tls.Conn, string, e
 		MinVersion:             tls.VersionTLS13,
 		SessionTicketsDisabled: true, // a resumed session is not verified again
 		Certificates:           []tls.Certificate{identity.Certificate},
-		NextProtos:             []string{identity.protocol(), come},
+		NextProtos:             []string{identity.protocol(), come, otherGroupProtocol},
 		ClientAuth:             tls.RequireAnyClientCert,
 		VerifyPeerCertificate: func(chain [][]byte, _ [][]*x509.Certificate) (err error) {
 			if from, err = identity.nodeOf(chain); err != nil {

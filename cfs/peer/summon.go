@@ -19,6 +19,13 @@ const (
 // node it speaks to, and has something to say to it.
 func summons(group string) string { return "etcpve-come/1 " + group }
 
+// otherGroupProtocol is what a node agrees to in the handshake if it is in none of the groups that a
+// summons names. It then closes the connection. Older releases refuse the handshake instead.
+const otherGroupProtocol = "etcpve-other-group/1"
+
+// ErrOtherGroup says that a member runs, but neither in this node's group nor in one that it has left.
+var ErrOtherGroup = errors.New("it runs in a group to which this node has never belonged")
+
 // Ask sends one request and returns its answer.
 type Ask func(kind uint8, body []byte) ([]byte, error)
 
@@ -34,7 +41,7 @@ func (p *Peers) Summon(ctx context.Context, to string, groups []string, say func
 	addresses, _ := p.directory.Addresses(to)
 	protocols := make(map[string]string, len(groups))
 	config := identity.config(to)
-	config.NextProtos = nil
+	config.NextProtos = []string{summons(identity.Group), otherGroupProtocol}
 	for _, g := range groups {
 		protocols[summons(g)] = g
 		config.NextProtos = append(config.NextProtos, summons(g))
@@ -46,6 +53,12 @@ func (p *Peers) Summon(ctx context.Context, to string, groups []string, say func
 		return fmt.Errorf("cannot ask node %s to connect to this node: %w", to, err)
 	}
 	defer conn.Close()
+	switch conn.ConnectionState().NegotiatedProtocol {
+	case otherGroupProtocol:
+		return ErrOtherGroup
+	case summons(identity.Group):
+		return fmt.Errorf("node %s is already in this node's group", to)
+	}
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	w, r := bufio.NewWriter(conn), bufio.NewReader(conn)
 	return say(protocols[conn.ConnectionState().NegotiatedProtocol], func(kind uint8, body []byte) ([]byte, error) {

@@ -19,6 +19,7 @@ import (
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/join"
+	"etcpve/cfs/layout"
 	"etcpve/cfs/membership"
 	"etcpve/cfs/mount/review"
 	"etcpve/cfs/mount/virtual"
@@ -148,9 +149,12 @@ func (d *daemon) members() virtual.Cluster {
 }
 
 // check returns what judges a save: the format of the file, and for the
-// cluster's definition also the cluster.
+// cluster's definition and gossip key also the cluster.
 func (d *daemon) check(path string) review.Checker {
 	c := format.NewChecker(path).In(view.New(d.tree.FS()))
+	if path == layout.GossipKey {
+		return both{c, d.cluster.ReviewGossipKey()}
+	}
 	if path != corosync.File || d.o.local {
 		return c
 	}

@@ -93,6 +93,9 @@ func printDoubts(out io.Writer, r cluster.Report) {
 	if r.Survivor != "" {
 		field(out, "Other group", "node "+r.Survivor+" continues separately since 'pvecm expected'; if this line stays, this node has changes that it lacks: see pvecm(1)")
 	}
+	for _, node := range r.Diverged {
+		field(out, "Split", "split brain: node "+node+" is not offline, but runs in another group since 'pvecm expected'; see pvecm(1)")
+	}
 	if r.Forgot {
 		field(out, "Catching up", "this node has lost changes that it had confirmed, and does not vote until it has caught up")
 	}

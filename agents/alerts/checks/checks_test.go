@@ -37,7 +37,7 @@ var answers = map[string]any{
 	"status":            method.Record{"boot-info": method.Record{"reboot-required": method.Flag(true)}},
 }
 
-const clusterStatus = `{"full":true,"clocks":["the clock of node n2 is 2m0s behind those of the others"],"witness":{"online":false}}`
+const clusterStatus = `{"full":true,"diverged":["n3"],"clocks":["the clock of node n2 is 2m0s behind those of the others"],"witness":{"online":false}}`
 
 // findings runs a check, and returns each ID with its value, and with a question mark if it is unknown.
 func findings(t *testing.T, check string, files map[string]string) (all []string) {
@@ -125,7 +125,7 @@ func TestChecks(t *testing.T) {
 		{"scheduled jobs", files{".status/nodes/n1/jobs.cfg": "state: failed\nresult a on n1: failed: x\nresult b on n1: running\nearlier result b on n1: failed: x\n" +
 			"cannot run c on n1: x\nresult d on n1: OK\nresult e on n1: running\n"}, []string{"job-failed/a", "job-failed/b", "job-failed/c"}},
 		{"Ceph status", files{".status/ceph/cluster.cfg": "health on n2: HEALTH_WARN\ncheck OSDMAP_FLAGS on n2: noout\n"}, []string{"ceph-health/OSDMAP_FLAGS"}},
-		{"cluster status", nil, []string{"clock-skew/n2", "cluster-fault/n1/disk", "node-offline/qdevice"}},
+		{"cluster status", nil, []string{"clock-skew/n2", "cluster-fault/n1/disk", "cluster-fault/n1/split-n3", "node-offline/qdevice"}},
 		{"certificates", nil, []string{"certificate-expiring/n1/pve-ssl.pem -1", "certificate-expiring/pve-root-ca.pem 1"}},
 		{"thin pools", nil, []string{"thin-metadata-full/n1/thin/pve/data 81"}},
 		{"ZFS pools", nil, []string{"pool-degraded/n1/tank"}},

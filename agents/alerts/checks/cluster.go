@@ -181,6 +181,7 @@ func (o Options) clusterStatus(ctx context.Context, s *Snapshot) (all []problem.
 		Split, Full bool
 		Estranged   string
 		Clocks      []string
+		Diverged    []string
 		Witness     *struct{ Online bool }
 	}
 	if err := json.Unmarshal(out, &status); err != nil {
@@ -203,6 +204,9 @@ func (o Options) clusterStatus(ctx context.Context, s *Snapshot) (all []problem.
 	}
 	addFault(status.Full, "disk", "has no room for the cluster's database")
 	addFault(status.Split, "history", "has another history than the majority")
+	for _, node := range status.Diverged {
+		addFault(true, "split-"+node, "and node "+node+" run in separate groups since 'pvecm expected' (split brain)")
+	}
 	addFault(status.Estranged != "", "membership", "takes no part in its cluster: "+status.Estranged)
 	return all, nil
 }

@@ -79,7 +79,7 @@ var Conditions = map[string]Condition{
 		Meaning: "A node's clock differs from the others by a minute or more.",
 		Advice:  "Check the time service on node {node} with: timedatectl"},
 	ClusterFault: {Severity: Error, Action: Notify, Duration: 90,
-		Meaning: "A node has no room for the cluster's database, has another history than the majority, or takes no part in its cluster.",
+		Meaning: "A node has no room for the cluster's database, has another history than the majority or than another running node, or takes no part in its cluster.",
 		Advice:  "Run 'pvecm status' on node {node}, and see etcpve-troubleshooting(7)."},
 	DiskFailing: {Severity: Error, Action: Notify,
 		Meaning: "A disk fails its SMART health check.",
