@@ -166,6 +166,9 @@ func BenchmarkBackup(b *testing.B) {
 		r.sh(scripts[peer].create)
 		fastest = min(fastest, r.row("first: "+peer, peer, r.peer("round=first; "+scripts[peer].backUp)).wall.Seconds())
 	}
+	// This is the I/O of a first backup alone: the disk is read while as much as the archive is written.
+	plainIO := r.row("first: only I/O, with dd", "plain", r.peer(`dd if=/dev/zero of=plain bs=4M count=$(du -sB 4M a/dump | cut -f1) oflag=direct conv=fsync &
+dd if="$0" of=/dev/null bs=4M iflag=direct; wait $!`))
 	var gains []float64 // one round is too short to trust
 	for range 15 {
 		r.change()
@@ -180,6 +183,7 @@ func BenchmarkBackup(b *testing.B) {
 	}
 	b.ReportMetric(archive.wall.Seconds()/fastest, "archive/fastest")
 	b.ReportMetric(first.Seconds()/fastest, "datastore/fastest")
+	b.ReportMetric(plainIO.wall.Seconds()/fastest, "io/fastest")
 	b.ReportMetric(slices.Sorted(slices.Values(gains))[len(gains)/2], "read/second")
 }
 
