@@ -46,8 +46,9 @@ type Agent struct {
 }
 
 type listener struct {
-	network, address string
-	stop             context.CancelFunc
+	binding wanted.Binding
+	address string
+	stop    context.CancelFunc
 }
 
 // NewAgent prepares the agent of a node.
@@ -170,8 +171,8 @@ type Action struct {
 	Job    Job
 	Reason string
 
-	first   bool   // the run reads whole volumes
-	network string // to listen in
+	first   bool // the run reads whole volumes
+	binding wanted.Binding
 }
 
 // String is the action as it is printed and logged.
@@ -207,8 +208,8 @@ const (
 // Plan is pure. It has at most one action for a guest, because each works in the background.
 func (a *Agent) Plan(w wanted.State, s Seen) (plan []Action) {
 	switch {
-	case w.Receives && (s.Listening == nil || s.Listening.network != w.Network || s.Listening.address != w.Address):
-		plan = append(plan, Action{Verb: Listen, Reason: "this node is the target of a job", network: w.Network})
+	case w.Receives && (s.Listening == nil || s.Listening.binding != w.Binding || s.Listening.address != w.Address):
+		plan = append(plan, Action{Verb: Listen, Reason: "this node is the target of a job", binding: w.Binding})
 	case !w.Receives && (s.Listening != nil || w.Address != ""):
 		plan = append(plan, Action{Verb: Unlisten, Reason: "this node is the target of no job"})
 	}
@@ -337,7 +338,7 @@ func planMirrorEnds(w wanted.State, s Seen, due []Job) (plan []Action) {
 func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {
 	switch action.Verb {
 	case Listen:
-		return a.listen(ctx, action.network)
+		return a.listen(ctx, action.binding)
 	case Unlisten:
 		a.setListener(nil)
 		return draft.IgnoreMissing(treefile.Remove(filepath.Join(a.node.Tree, protocol.AddressPath(a.node.Name))))
@@ -478,17 +479,17 @@ func (a *Agent) setListener(l *listener) {
 }
 
 // listen accepts the runs of other nodes, and publishes the address for that.
-func (a *Agent) listen(ctx context.Context, network string) error {
+func (a *Agent) listen(ctx context.Context, binding wanted.Binding) error {
 	a.mu.Lock()
 	l := a.listening
 	a.mu.Unlock()
-	if l == nil || l.network != network {
-		socket, err := a.node.tunnel().Listen(tunnel.AnyMember, network)
+	if l == nil || l.binding != binding {
+		socket, err := a.node.tunnel().Listen(tunnel.AnyMember, binding.Network)
 		if err != nil {
 			return err
 		}
 		serving, stop := context.WithCancel(ctx)
-		l = &listener{network: network, address: socket.Address, stop: stop}
+		l = &listener{binding: binding, address: socket.Address, stop: stop}
 		a.setListener(l)
 		a.serving.Go(func() {
 			socket.Serve(serving, a.node.serve, func(err error) { a.log.Warn("refused a connection", "err", err) })

@@ -91,6 +91,11 @@ func (r remote) open(ctx context.Context, q Request) (*tunnel.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+	return begin(ctx, c, q)
+}
+
+// begin sends the first request on a connection, which ends with ctx.
+func begin(ctx context.Context, c *tunnel.Conn, q Request) (*tunnel.Conn, error) {
 	c.Bind(ctx)
 	if err := c.Send(q); err != nil {
 		return nil, errors.Join(err, c.Close())

@@ -154,9 +154,13 @@ func (m *Move) connect(work, asked context.Context, lost context.CancelCauseFunc
 	if err != nil {
 		return err
 	}
-	m.remote = remote{from: m.node(), name: m.Target, address: address}
-	c, err := m.remote.open(work, Request{Ask: askHold})
+	c, err := m.node().DialIn(work, m.Target, m.network, address)
 	if err != nil {
+		return err
+	}
+	// Later connections take the same link, so that a paused guest does not wait for one that is down.
+	m.remote = remote{from: m.node(), name: m.Target, address: c.RemoteAddr().String()}
+	if c, err = begin(work, c, Request{Ask: askHold}); err != nil {
 		return err
 	}
 	go func() {

@@ -3,11 +3,10 @@ package endpoint
 import (
 	"context"
 	"net"
-	"path/filepath"
 	"time"
 
 	"etcpve/cfs/format/corosync"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/format/view"
 )
 
 // fallbackDelay is the head start of a node's first link over its other links.
@@ -74,20 +73,28 @@ func withFallback(dial dialFunc, hosts func() []string) dialFunc {
 	}
 }
 
-// linkAddresses returns the addresses of a node in corosync.conf, or none if that cannot be read.
-func linkAddresses(tree, node string) []string {
-	text, err := treefile.ReadFile(filepath.Join(tree, corosync.File))
-	if err != nil {
-		return nil
+// OverAnyLink returns a dial that falls back to the same port on the other links of a node.
+func OverAnyLink(dial dialFunc, tree, node string) dialFunc {
+	return withFallback(dial, func() []string {
+		hosts, _ := LinkAddresses(view.Dir(tree), node) // without them, the first link's error is reported
+		return hosts
+	})
+}
+
+// LinkAddresses returns the addresses or host names of a node in corosync.conf; none outside a cluster.
+func LinkAddresses(tree *view.View, node string) ([]string, error) {
+	text, err := tree.Text(corosync.File)
+	if err != nil || text == "" {
+		return nil, err
 	}
-	root, err := corosync.Parse(string(text))
+	root, err := corosync.Parse(text)
 	if err != nil {
-		return nil
+		return nil, err
 	}
 	d, err := corosync.Define(root)
 	if err != nil {
-		return nil
+		return nil, err
 	}
 	n, _ := d.Node(node)
-	return d.Addresses(n)
+	return d.Addresses(n), nil
 }

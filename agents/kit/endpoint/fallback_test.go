@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 
 	"etcpve/cfs/format/corosync"
+	"etcpve/cfs/format/view"
 )
 
 type dialed struct {
@@ -53,7 +54,8 @@ func TestTheLinksOfANodeAreRead(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(tree, corosync.File), []byte(corosync.Format(root)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := linkAddresses(tree, "n1"), []string{"192.0.2.1", "198.51.100.1"}; !slices.Equal(got, want) {
-		t.Errorf("got %v, want %v", got, want)
+	got, err := LinkAddresses(view.Dir(tree), "n1")
+	if want := []string{"192.0.2.1", "198.51.100.1"}; !slices.Equal(got, want) {
+		t.Errorf("got %v (%v), want %v", got, err, want)
 	}
 }

@@ -49,7 +49,7 @@ func Node(tree, node string) (c *Client, host string, err error) {
 	}
 	c = New(at.IP, Port, fingerprint)
 	transport := c.client.Transport.(*http.Transport)
-	transport.DialContext = withFallback(transport.DialContext, func() []string { return linkAddresses(tree, node) })
+	transport.DialContext = OverAnyLink(transport.DialContext, tree, node)
 	return c, net.JoinHostPort(at.IP, Port), nil
 }
 

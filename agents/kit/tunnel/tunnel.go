@@ -16,17 +16,12 @@ import (
 	"net"
 	"net/netip"
 	"path/filepath"
-	"strconv"
 	"strings"
+	"sync"
 	"time"
 
+	"etcpve/agents/kit/endpoint"
 	"etcpve/cfs/layout/treefile"
-)
-
-// The ports of migrations, which a firewall between nodes lets pass.
-const (
-	firstPort = 60000
-	lastPort  = 60050
 )
 
 // handshakeWait is how long the other end may take to say who it is.
@@ -109,88 +104,91 @@ func (c *Conn) Peer() string { return c.peer }
 
 // A Listener takes the connections of one node.
 type Listener struct {
-	Address string // where it listens
-	tcp     net.Listener
+	Address string // where it listens; other links have the same port
+	sockets []net.Listener
 	tls     *tls.Config
 }
 
 // Listen opens a port for one node, on this node's address within a network
-// (CIDR), or without one on that of the cluster.
+// (CIDR), or without one on all of its cluster links.
 func (n Node) Listen(peer, network string) (*Listener, error) {
 	config, err := n.config(peer)
 	if err != nil {
 		return nil, fmt.Errorf("tunnel: %w", err)
 	}
-	ip, err := n.address(network)
+	ips, err := n.addresses(network)
 	if err != nil {
 		return nil, fmt.Errorf("tunnel: %w", err)
 	}
-	tcp, err := ListenAt(ip)
+	sockets, err := listenOnFreePort(ips)
 	if err != nil {
 		return nil, fmt.Errorf("tunnel: %w", err)
 	}
-	return &Listener{Address: tcp.Addr().String(), tcp: tcp, tls: config}, nil
-}
-
-// ListenAt opens a free port of those for migrations to everybody.
-func ListenAt(ip string) (tcp net.Listener, err error) {
-	for port := firstPort; port <= lastPort; port++ {
-		if tcp, err = net.Listen("tcp", net.JoinHostPort(ip, strconv.Itoa(port))); err == nil {
-			return tcp, nil
-		}
-	}
-	return nil, fmt.Errorf("all migration ports from %d to %d are in use: %w", firstPort, lastPort, err)
+	return &Listener{Address: sockets[0].Addr().String(), sockets: sockets, tls: config}, nil
 }
 
 // Close stops listening. Connections go on.
-func (l *Listener) Close() error { return l.tcp.Close() }
+func (l *Listener) Close() error { return closeAll(l.sockets) }
 
 // Serve gives each connection of the node to handle, in a goroutine of its own,
 // until ctx ends; then it closes them and returns when all have been handled.
 func (l *Listener) Serve(ctx context.Context, handle func(context.Context, *Conn), refused func(error)) {
 	ctx, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		<-ctx.Done()
-		l.tcp.Close()
-	}()
+	defer cancel()
+	var all sync.WaitGroup
 	pending := make(chan struct{}, maxConns)
-	for {
-		raw, err := l.tcp.Accept()
-		if err != nil {
-			break
+	serve := func(raw net.Conn) {
+		defer func() { <-pending }()
+		c := &Conn{Conn: tls.Server(raw, l.tls), raw: raw}
+		defer c.attach(ctx)()
+		if err := c.handshake(ctx); err != nil {
+			refused(err)
+			return
 		}
-		pending <- struct{}{}
-		go func() {
-			defer func() { <-pending }()
-			c := &Conn{Conn: tls.Server(raw, l.tls), raw: raw}
-			defer c.attach(ctx)()
-			if err := c.handshake(ctx); err != nil {
-				refused(err)
-				return
+		handle(ctx, c)
+	}
+	for _, socket := range l.sockets {
+		all.Go(func() {
+			defer cancel()
+			for {
+				raw, err := socket.Accept()
+				if err != nil {
+					return
+				}
+				pending <- struct{}{}
+				all.Go(func() { serve(raw) })
 			}
-			handle(ctx, c)
-		}()
+		})
 	}
-	cancel()
-	<-done
-	for range maxConns { // all places are free: all have been handled
-		pending <- struct{}{}
-	}
+	<-ctx.Done()
+	l.Close()
+	all.Wait()
 }
 
 // maxConns is how many connections are served at the same time. Each mirrored VM keeps one open.
 const maxConns = 1024
 
-// Dial connects to the listener of a node.
+// Dial connects to the listener of a node at exactly that address.
 func (n Node) Dial(ctx context.Context, peer, address string) (*Conn, error) {
+	return n.dial(ctx, peer, address, false)
+}
+
+// DialIn connects to a listener that was opened for a network. Without a network, it falls back
+// to the node's other links.
+func (n Node) DialIn(ctx context.Context, peer, network, address string) (*Conn, error) {
+	return n.dial(ctx, peer, address, network == "")
+}
+
+func (n Node) dial(ctx context.Context, peer, address string, overAnyLink bool) (*Conn, error) {
 	config, err := n.config(peer)
 	if err != nil {
 		return nil, fmt.Errorf("tunnel: %w", err)
 	}
-	dialer := net.Dialer{Timeout: handshakeWait}
-	raw, err := dialer.DialContext(ctx, "tcp", address)
+	dial := (&net.Dialer{Timeout: handshakeWait}).DialContext
+	if overAnyLink {
+		dial = endpoint.OverAnyLink(dial, n.Tree, peer)
+	}
+	raw, err := dial(ctx, "tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("tunnel: %w", err)
 	}
@@ -250,22 +248,6 @@ func (c *Conn) handshake(ctx context.Context) error {
 	}
 	c.peer = nodeOf(secured.ConnectionState())
 	return nil
-}
-
-// address returns where this node listens for others.
-func (n Node) address(network string) (string, error) {
-	if network == "" {
-		members, err := ReadMembers(n.Tree)
-		if err != nil {
-			return "", err
-		}
-		return members.address(n.Name)
-	}
-	ip, err := AddressIn(network)
-	if err != nil {
-		return "", fmt.Errorf("node '%s': %w", n.Name, err)
-	}
-	return ip, nil
 }
 
 // AddressIn returns this node's address within a network (CIDR).

@@ -2,6 +2,7 @@
 package protocol
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -113,6 +114,15 @@ type Link struct {
 	Say  func(format string, args ...any)
 }
 
+// Network returns the CIDR in which nodes replicate; "" for the cluster's links.
+func Network(tree *view.View) (string, error) {
+	cluster, err := tree.Datacenter()
+	if err != nil {
+		return "", err
+	}
+	return cmp.Or(cluster.Values("replication")["network"], cluster.Values("migration")["network"]), nil
+}
+
 // listenWait is how long a target may take to listen after its first job was saved.
 const listenWait = 10 * time.Second
 
@@ -125,6 +135,10 @@ func Dial(ctx context.Context, n tunnel.Node, target string, say func(format str
 	if err != nil {
 		return nil, err
 	}
+	network, err := Network(view.Dir(n.Tree))
+	if err != nil {
+		return nil, err
+	}
 	for late := time.Now().Add(listenWait); ; {
 		address, err := view.Dir(n.Tree).Text(AddressPath(target))
 		if err == nil && address == "" {
@@ -132,7 +146,7 @@ func Dial(ctx context.Context, n tunnel.Node, target string, say func(format str
 		}
 		var conn *tunnel.Conn
 		if err == nil {
-			conn, err = n.Dial(ctx, target, strings.TrimSpace(address))
+			conn, err = n.DialIn(ctx, target, network, strings.TrimSpace(address))
 		}
 		if err == nil {
 			conn.Bind(ctx)

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"etcpve/agents/guest/replica"
+	"etcpve/agents/kit/endpoint"
 	"etcpve/agents/replication/drives"
 	"etcpve/agents/replication/protocol"
 	"etcpve/agents/replication/schedule"
@@ -27,9 +28,24 @@ type State struct {
 	Jobs     []schedule.Job    // of the guests whose live volumes are here
 	Turned   []schedule.Job    // those of them whose direction in the file is outdated
 
-	Receives bool   // the node is the target of a job, or has a copy
-	Network  string // CIDR to listen in; "" for the cluster's
+	Receives bool // the node is the target of a job, or has a copy
+	Binding  Binding
 	Address  string // that the node has published
+}
+
+// A Binding says where a node listens for runs.
+type Binding struct {
+	Network string // CIDR; "" for the cluster's links
+	Links   string // the node's addresses on those, sorted
+}
+
+func readBinding(v *view.View, node string) (Binding, error) {
+	if network, err := protocol.Network(v); err != nil || network != "" {
+		return Binding{Network: network}, err
+	}
+	links, err := endpoint.LinkAddresses(v, node)
+	slices.Sort(links)
+	return Binding{Links: strings.Join(links, " ")}, err
 }
 
 // A Guest is one with a job or a record.
@@ -70,12 +86,12 @@ func Read(v *view.View, node string) (w State, err error) {
 		return w, nil
 	}
 	all, e1 := v.Guests()
-	cluster, e2 := v.Datacenter()
+	binding, e2 := readBinding(v, node)
 	address, e3 := v.Text(protocol.AddressPath(node))
 	if err := errors.Join(e1, e2, e3); err != nil {
 		return w, err
 	}
-	w.Network, w.Address = cmp.Or(cluster.Values("replication")["network"], cluster.Values("migration")["network"]), strings.TrimSpace(address)
+	w.Binding, w.Address = binding, strings.TrimSpace(address)
 	for _, vmid := range slices.Sorted(maps.Keys(w.Guests)) {
 		g := w.Guests[vmid]
 		i, found := slices.BinarySearchFunc(all, vmid, func(g layout.Guest, vmid uint32) int { return cmp.Compare(g.VMID, vmid) })

@@ -159,7 +159,8 @@ func (p Proxy) pass(ctx context.Context, c net.Conn, small, line string) error {
 	if err != nil {
 		return err
 	}
-	to, err := (&net.Dialer{Timeout: headWait}).DialContext(ctx, "tcp", net.JoinHostPort(address, spiceProxyPort))
+	dial := endpoint.OverAnyLink((&net.Dialer{Timeout: headWait}).DialContext, p.Tree, name)
+	to, err := dial(ctx, "tcp", net.JoinHostPort(address, spiceProxyPort))
 	if err != nil {
 		return err
 	}

@@ -85,7 +85,7 @@ func connect(ctx context.Context, from storage.Catalog, node string) (*tunnel.Co
 	if err != nil {
 		return nil, fmt.Errorf("node '%s': %w", node, err)
 	}
-	return tunnel.Node{Tree: from.Tree, Name: from.Node}.Dial(ctx, node, f.Request.Params[keyAddress])
+	return tunnel.Node{Tree: from.Tree, Name: from.Node}.DialIn(ctx, node, f.Request.Params[keyNetwork], f.Request.Params[keyAddress])
 }
 
 func hear(conn *tunnel.Conn, node string) (a answer, err error) {
