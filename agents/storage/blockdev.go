@@ -21,6 +21,9 @@ type Blockdev struct {
 	// "driver" is file, host_device, rbd, iscsi or gluster.
 	Node map[string]any
 
+	// Backing is opened in place of the backing file that the image's header names; usually nil.
+	Backing map[string]any
+
 	// Path is the file or device, "" if QEMU reaches the volume by itself.
 	Path string
 
@@ -58,9 +61,11 @@ func (b Blockdev) Device() bool { return b.Node["driver"] == "host_device" }
 // ImageOpts returns the argument of qemu-img's --image-opts.
 func (b Blockdev) ImageOpts() string {
 	options := []string{"driver=" + b.Format}
-	flatten("file", b.Node, func(key, value string) {
+	add := func(key, value string) {
 		options = append(options, key+"="+strings.ReplaceAll(value, ",", ",,"))
-	})
+	}
+	flatten("file", b.Node, add)
+	flatten("backing", b.Backing, add)
 	return strings.Join(options, ",")
 }
 

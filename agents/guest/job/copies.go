@@ -9,7 +9,6 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/image"
 	"etcpve/agents/storage/subvolumes"
-	"etcpve/cfs/format/schema"
 )
 
 // copySize returns the size in bytes that the copy of a volume, or of its snapshot, needs.
@@ -28,13 +27,8 @@ func (j Job) copySize(ctx context.Context, volume, snapshot string) (int64, erro
 	if b.Internal == "" {
 		return j.Catalog.VirtualSize(ctx, b)
 	}
-	// qemu-img reads a snapshot inside an image as if it had the image's present size.
-	bytes, err := image.SnapshotSize(b.Path, b.Internal)
-	if err == nil && bytes > present {
-		err = fmt.Errorf("snapshot '%s' is larger than '%s' is now, and its copy would be cut off; resize the disk to %s first",
-			snapshot, volume, schema.FormatSize(bytes))
-	}
-	return present, err
+	s, err := image.FindSnapshot(b.Path, b.Internal)
+	return max(present, s.Size), err
 }
 
 func (j Job) isDirectory(volume string) bool {

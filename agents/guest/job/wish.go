@@ -273,6 +273,9 @@ func (j Job) Duplicate(ctx context.Context, r storage.Copying, to string) error 
 	if c, ok := j.Guest.(Copier); ok {
 		return c.Copy(ctx, r, to)
 	}
+	if r.Snapshot != "" {
+		return j.copySnapshot(ctx, r, to)
+	}
 	return j.Catalog.Fill(ctx, r, to)
 }
 

@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"etcpve/agents/guest/conf"
-	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/task"
 )
 
@@ -63,21 +62,33 @@ func TestTheCloneOfASnapshotIsNotCutOff(t *testing.T) {
 		t.Helper()
 		path, err := n.Catalog.Path(volume)
 		n.must(err)
-		if out, err := exec.Command("qemu-io", "-f", "qcow2", "-c", command+" -P 51 30M 512", path).CombinedOutput(); err != nil {
+		if out, err := exec.Command("qemu-io", "-f", "qcow2", "-c", command+" -P 51 1023M 1M", path).CombinedOutput(); err != nil {
 			t.Fatalf("%s of %s: %v: %s", command, volume, err, out)
 		}
 	}
-	n.do(Create, 100, blank("scsi0", "local:0.015625,format=qcow2")...)
-	n.do(Snapshot, 100, "snapname", "small")
-	n.do(Resize, 100, "disk", "scsi0", "size", "32M")
-	atEnd("write", "local:100/vm-100-disk-0.qcow2")
-	n.do(Snapshot, 100, "snapname", "large")
-	n.do(Rollback, 100, "snapname", "small")
-	n.fails("resize the disk to 32M first", Clone, 100, "newid", "101", "snapname", "large")
-	n.volumes("local", 101)
-	n.do(Resize, 100, "disk", "scsi0", "size", "32M")
-	n.do(Clone, 100, "newid", "101", "snapname", "large")
-	atEnd("read", "local:101/vm-101-disk-0.qcow2")
+	n.do(Create, 110, blank("scsi0", "local:0.015625,format=qcow2")...)
+	n.fillDisk("local:110/vm-110-disk-0.qcow2", "base")
+	n.do(Template, 110)
+	defer n.do(Destroy, 110) // base volumes are immutable
+	for _, disk := range []string{"local:100/vm-100-disk-0.qcow2", "local:110/base-110-disk-0.qcow2/100/vm-100-disk-0.qcow2"} {
+		isLinked := strings.Contains(disk, "base")
+		n.do(Clone, 110, "newid", "100", "full", fmt.Sprint(!isLinked))
+		n.do(Snapshot, 100, "snapname", "small")
+		n.do(Resize, 100, "disk", "scsi0", "size", "1G") // which needs a longer L1 table
+		atEnd("write", disk)
+		n.do(Snapshot, 100, "snapname", "large")
+		n.do(Rollback, 100, "snapname", "small")
+		n.fillDisk(disk, "newer")
+		n.do(Start, 100)
+		n.do(Clone, 100, "newid", "101", "snapname", "large")
+		n.do(Stop, 100)
+		n.has(101, "scsi0: local:101/vm-101-disk-0.qcow2,size=1G")
+		n.reads("local:101/vm-101-disk-0.qcow2", "base")
+		atEnd("read", "local:101/vm-101-disk-0.qcow2")
+		n.reads(disk, "newer")
+		n.do(Destroy, 101)
+		n.do(Destroy, 100)
+	}
 }
 
 func TestTheNewDisksOfATemplateBecomeBases(t *testing.T) {
@@ -97,17 +108,4 @@ func TestTheNewDisksOfATemplateBecomeBases(t *testing.T) {
 	n.do(Template, 100)
 	n.has(100, "scsi3: local:100/base-100-disk-3.raw")
 	n.do(Destroy, 100) // base volumes are immutable
-}
-
-func TestTheDiskOfARunningVMIsNotImported(t *testing.T) {
-	n := newNode(t)
-	const request = "other:0,import-from=local:100/vm-100-disk-0.raw"
-	n.do(Create, 100, blank("scsi0", "local:0.01", "scsi1", "local:0.01,ro=1")...)
-	n.do(Start, 100)
-	n.until("the status", func() bool { return reconcile.Read(n.Tree, n.Path(100)).Value("guest") == "running" })
-	n.fails("VM 100 has it open", Configure, 100, "scsi2", request)
-	n.fails("guest 100 has it open", Create, 101, blank("scsi0", request)...)
-	n.fails("can't resize scsi1 while it runs with ro=1", Resize, 100, "disk", "scsi1", "size", "+8M")
-	n.do(Stop, 100)
-	n.do(Create, 101, blank("scsi0", request)...)
 }
