@@ -44,6 +44,8 @@ type Job struct {
 	VMID    uint32
 	Params  map[string]string
 	Log     *task.Log
+
+	LiveCopier LiveCopier // nil if running guests of this kind cannot copy their disks
 }
 
 // Name is what messages call the guest: "VM 100".

@@ -119,7 +119,7 @@ func (j Job) Keep(key, value string) error {
 // Discard removes the volumes this task made which no configuration names.
 func (j Job) Discard(ctx context.Context) error {
 	volumes, err := j.Made()
-	err = errors.Join(err, j.removeDownload())
+	err = errors.Join(err, j.removeDownload(), j.cancelLiveImport(ctx))
 	for _, volume := range volumes {
 		err = errors.Join(err, j.Dismiss(ctx, volume))
 	}
@@ -200,7 +200,7 @@ func (j Job) FreeOwn(ctx context.Context, volume string) error {
 }
 
 // Notes reports whether a parameter was not asked for, but is a note of the task.
-func Notes(key string) bool { return key == BegunKey || task.IsClaim(key) }
+func Notes(key string) bool { return key == BegunKey || key == copyingGuestKey || task.IsClaim(key) }
 
 // Content is the content type under which storages keep and list the volumes of a kind of guest.
 func Content(kind layout.Kind) string {

@@ -189,11 +189,19 @@ func (j Job) FillFrom(ctx context.Context, vmid uint32, w *Wish, storageID strin
 		return err
 	}
 	source, bytes, err := j.Catalog.Source(ctx, from)
-	if err == nil {
-		err = j.refuseOpenSource(ctx, from)
-	}
 	if err != nil {
 		return err
+	}
+	writer, err := j.findWriter(ctx, from)
+	if err != nil {
+		return err
+	}
+	if writer != 0 {
+		running := j.aboutSource(writer)
+		if err := j.importLive(ctx, running, vmid, w, storageID); err != nil {
+			return fmt.Errorf("can't import '%s' from %s: %w", from, running.Name(), err)
+		}
+		return nil
 	}
 	if bytes == 0 {
 		return fmt.Errorf("the image '%s' is empty", w.From)
@@ -205,8 +213,7 @@ func (j Job) FillFrom(ctx context.Context, vmid uint32, w *Wish, storageID strin
 	if reason := image.Outdated(source.Path); reason != "" {
 		j.Log.Warnf("'%s' %s", w.From, reason)
 	}
-	r := storage.Request{VMID: vmid, Format: w.Options["format"], Bytes: bytes, Reserved: j.ReservedNames(ctx, vmid, storageID, "")}
-	made, err := j.copy(ctx, source, storageID, r)
+	made, err := j.copy(ctx, source, storageID, j.importRequest(ctx, vmid, w, storageID, bytes))
 	if err != nil {
 		return err
 	}
@@ -214,19 +221,8 @@ func (j Job) FillFrom(ctx context.Context, vmid uint32, w *Wish, storageID strin
 	return nil
 }
 
-// refuseOpenSource refuses to import a volume that a running guest writes to: the copy would not be of one moment.
-func (j Job) refuseOpenSource(ctx context.Context, volume string) error {
-	_, isOpen, err := j.Open(ctx, volume)
-	if err != nil {
-		return err
-	}
-	if isOpen {
-		return fmt.Errorf("can't import '%s': %s has it open; stop it first", volume, j.Name())
-	}
-	if err = j.CheckOwner(ctx, volume, storage.Read); errors.Is(err, storage.ErrNotOwner) {
-		return fmt.Errorf("can't import '%s': %w; stop that guest, or clone it and take the disk from the clone", volume, err)
-	}
-	return err
+func (j Job) importRequest(ctx context.Context, vmid uint32, w *Wish, storageID string, bytes int64) storage.Request {
+	return storage.Request{VMID: vmid, Format: w.Options["format"], Bytes: bytes, Reserved: j.ReservedNames(ctx, vmid, storageID, "")}
 }
 
 // RequestedBytes returns the size of a volume that is asked for in GiB: whole KiB for a VM, and

@@ -16,6 +16,7 @@ import (
 	"etcpve/agents/kit/task"
 	machine "etcpve/agents/qemu/live/snapshot"
 	"etcpve/agents/qemu/node"
+	"etcpve/agents/qemu/verbs/blockjob"
 	"etcpve/agents/qemu/verbs/disks"
 	"etcpve/agents/qemu/verbs/power"
 	"etcpve/agents/qemu/verbs/provision"
@@ -62,7 +63,12 @@ func shape(do func(provision.Work, context.Context) error) kinds.Verb {
 
 // tasks are those that all guests have, and those of VMs alone.
 func (v Verbs) tasks(own, repairs map[string]kinds.Verb) kinds.Tasks {
-	return kinds.Work{Kind: layout.QEMU, Job: v.Job, Snapshots: machine.Of, Guest: all}.Tasks(own, repairs)
+	newJob := func(vmid uint32, params map[string]string, log *task.Log) job.Job {
+		j := v.Job(vmid, params, log)
+		j.LiveCopier = blockjob.LiveCopier{}
+		return j
+	}
+	return kinds.Work{Kind: layout.QEMU, Job: newJob, Snapshots: machine.Of, Guest: all}.Tasks(own, repairs)
 }
 
 // Handlers returns the tasks there are.

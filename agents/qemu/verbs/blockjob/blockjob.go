@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/guest/job"
 	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/qemu/machine/blockdev"
+	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/node"
 )
 
@@ -180,4 +181,17 @@ func (j Jobs) CancelJobs(ctx context.Context, vmid uint32) error {
 	}
 	_, err := all.Close(ctx) // what a disk uses now is refused, and stays
 	return err
+}
+
+// LiveCopier copies the disk of a running VM for an import.
+type LiveCopier struct{}
+
+// Copy fills a volume with what a drive holds now.
+func (LiveCopier) Copy(ctx context.Context, source job.Job, key, to string, limit int64) error {
+	return Of(source).BackUp(ctx, source.VMID, []*Backup{{Node: cmdline.NodeName(key), To: to, Limit: limit}})
+}
+
+// Cancel ends the copy that a dead agent began.
+func (LiveCopier) Cancel(ctx context.Context, source job.Job) error {
+	return Of(source).CancelJobs(ctx, source.VMID)
 }
