@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/storage/subvolumes"
 	"etcpve/cfs/format/guest"
 )
 
@@ -39,7 +40,10 @@ func (r Copying) Files(from, to string) []string {
 	if r.Limit > 0 {
 		argv = []string{"rsync", "--hard-links", "--acls", "--xattrs", "--sparse", "--numeric-ids", fmt.Sprint("--bwlimit=", r.Limit)}
 	}
-	return append(argv, "--archive", "--one-file-system", "--", from+"/.", to+"/.")
+	if !r.Nested {
+		argv = append(argv, "--one-file-system")
+	}
+	return append(argv, "--archive", "--", from+"/.", to+"/.")
 }
 
 // Fill copies a volume, or a snapshot of it, into one that exists and is as large. Of a
@@ -77,6 +81,9 @@ func (c Catalog) Fill(ctx context.Context, r Copying, to string) error {
 		return err
 	}
 	path, err := c.Path(to)
+	if err == nil && !r.Nested {
+		r.Nested, err = subvolumes.MustCross(ctx, from)
+	}
 	if err != nil {
 		return err
 	}
@@ -85,5 +92,5 @@ func (c Catalog) Fill(ctx context.Context, r Copying, to string) error {
 			return fmt.Errorf("volume '%s': copy: %w", to, err)
 		}
 	}
-	return nil
+	return subvolumes.RestoreInCopy(ctx, c.Run, from, path)
 }

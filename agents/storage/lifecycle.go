@@ -288,6 +288,7 @@ type Copying struct {
 	Name     string // "" for the next free one
 	Limit    int64  // KiB/s; 0 for none
 	Head     int64  // of a raw source, Fill copies only so many bytes; 0 for all
+	Nested   bool   // a directory has subvolumes and no mounts inside it; see subvolumes.MustCross
 	Meter    *progress.Meter
 
 	// InUse allows a raw source that a running VM writes to. The copy is then not of one moment.

@@ -36,16 +36,22 @@ func (j Job) isDirectory(volume string) bool {
 	return err == nil && at.Volume.Format == storage.Subvol
 }
 
-// CheckCopyable refuses a directory volume whose copy would lack files. A snapshot has only what can be copied.
+// CheckCopyable refuses a directory volume whose files cannot be told from others that are mounted in it.
 func (j Job) CheckCopyable(ctx context.Context, volume, snapshot string) error {
+	_, err := j.hasNestedFiles(ctx, volume, snapshot)
+	return err
+}
+
+// hasNestedFiles reports whether a volume has files in nested subvolumes. A snapshot is flat.
+func (j Job) hasNestedFiles(ctx context.Context, volume, snapshot string) (bool, error) {
 	if snapshot != "" || !j.isDirectory(volume) {
-		return nil
+		return false, nil
 	}
 	path, err := j.Catalog.Path(volume)
 	if err != nil {
-		return err
+		return false, err
 	}
-	return subvolumes.CheckCopyable(ctx, path)
+	return subvolumes.MustCross(ctx, path)
 }
 
 // CheckCopyExists fails if a copy was deleted while it was written. It asks the storage only if the file

@@ -262,8 +262,8 @@ func (j Job) copy(ctx context.Context, source storage.Blockdev, storageID string
 }
 
 // Duplicate fills a new volume with what another one holds.
-func (j Job) Duplicate(ctx context.Context, r storage.Copying, to string) error {
-	if err := j.CheckCopyable(ctx, r.From, r.Snapshot); err != nil {
+func (j Job) Duplicate(ctx context.Context, r storage.Copying, to string) (err error) {
+	if r.Nested, err = j.hasNestedFiles(ctx, r.From, r.Snapshot); err != nil {
 		return err
 	}
 	if c, ok := j.Guest.(Copier); ok {

@@ -287,31 +287,16 @@ func (p Plugin) Free(ctx context.Context, c *storage.Config, v storage.Volume) e
 			return err
 		}
 	}
-	if err := p.deleteWithNested(ctx, path); err != nil {
-		return err
-	}
-	_ = os.Remove(filepath.Dir(path)) // succeeds once the guest has no more volumes
-	return nil
-}
-
-// deleteWithNested deletes a subvolume, and those that a container has created inside it.
-func (p Plugin) deleteWithNested(ctx context.Context, path string) error {
-	failure := p.btrfs(ctx, "subvolume", "delete", path)
-	if failure == nil {
-		return nil
-	}
-	nested, err := subvolumes.Nested(ctx, path)
-	if err != nil || len(nested) == 0 {
-		return errors.Join(failure, err)
-	}
-	if err := p.btrfs(ctx, "property", "set", "-f", "-t", "subvol", path, "ro", "false"); err != nil { // a base is read-only
-		return err
-	}
-	for _, inner := range slices.Backward(append([]string{path}, nested...)) {
-		if err := p.btrfs(ctx, "subvolume", "delete", inner); err != nil {
+	stages, _ := filepath.Glob(escape(stageOf(path)) + "@*") // the pattern is well formed
+	for _, stage := range append(stages, stageOf(path)) {
+		if err := removeStage(ctx, stage); err != nil {
 			return err
 		}
 	}
+	if err := subvolumes.Delete(ctx, path); err != nil {
+		return err
+	}
+	_ = os.Remove(filepath.Dir(path)) // succeeds once the guest has no more volumes
 	return nil
 }
 
@@ -392,7 +377,6 @@ func (p Plugin) move(c *storage.Config, v storage.Volume, to string) error {
 }
 
 // moveSnapshot renames a read-only subvolume, which can change its directory only while it is writable.
-// Unlike "btrfs property set", the ioctl leaves it its Received UUID, by which it is the base for a stream.
 func moveSnapshot(from, to string) error {
 	if filepath.Dir(from) == filepath.Dir(to) {
 		return os.Rename(from, to)
@@ -402,10 +386,10 @@ func moveSnapshot(from, to string) error {
 		return err
 	}
 	defer f.Close()
-	if err := ioctl(f, setFlags, new(uint64)); err != nil {
+	if err := subvolumes.SetReadOnly(f, false); err != nil {
 		return err
 	}
-	return errors.Join(os.Rename(from, to), ioctl(f, setFlags, new(uint64(readOnly))))
+	return errors.Join(os.Rename(from, to), subvolumes.SetReadOnly(f, true))
 }
 
 // exchange swaps what is at two paths, with no moment in which one is missing.

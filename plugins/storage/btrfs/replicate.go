@@ -14,12 +14,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"unsafe"
-
-	"golang.org/x/sys/unix"
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
+	"etcpve/agents/storage/subvolumes"
 )
 
 var _ storage.Replicator = Plugin{}
@@ -49,7 +47,7 @@ func infoOf(path string) (info subvolumeInfo, err error) {
 		return info, err
 	}
 	defer f.Close()
-	err = ioctl(f, getSubvolumeInfo, &info)
+	err = subvolumes.Ioctl(f, getSubvolumeInfo, &info)
 	return info, err
 }
 
@@ -112,20 +110,16 @@ func (p Plugin) ReceiveSnapshot(ctx context.Context, c *storage.Config, v storag
 		return os.Rename(stage, path+"@"+name)
 	})
 	if err == nil && base == "" {
-		err = p.btrfs(ctx, "subvolume", "snapshot", path+"@"+name, path)
+		err = p.cloneTo(ctx, path+"@"+name, path, os.Rename)
 	}
 	if err != nil {
 		return err
 	}
-	return syncDir(filepath.Dir(path))
+	return subvolumes.Sync(filepath.Dir(path))
 }
 
-// Requests of ioctl, and the flag of a read-only subvolume.
-const (
-	setFlags    = 0x4008941a // BTRFS_IOC_SUBVOL_SETFLAGS
-	setReceived = 0xc0c89425 // BTRFS_IOC_SET_RECEIVED_SUBVOL
-	readOnly    = 2
-)
+// setReceived is BTRFS_IOC_SET_RECEIVED_SUBVOL.
+const setReceived = 0xc0c89425
 
 // markReceived gives a snapshot that was made here its own UUID as the received one. Otherwise
 // "btrfs receive" does not find it when a stream that comes back clones data from it.
@@ -145,26 +139,11 @@ func markReceived(path string) error {
 			Transid uint64
 			_       [22]uint64
 		}{UUID: info.UUID, Transid: info.Ctransid}
-		if err = ioctl(f, setFlags, new(uint64)); err == nil {
-			err = ioctl(f, setReceived, &args)
+		if err = subvolumes.SetReadOnly(f, false); err == nil {
+			err = subvolumes.Ioctl(f, setReceived, &args)
 		}
 	}
-	return errors.Join(err, ioctl(f, setFlags, new(uint64(readOnly))))
-}
-
-func ioctl[T any](f *os.File, request uintptr, argument *T) error {
-	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, f.Fd(), request, uintptr(unsafe.Pointer(argument))); errno != 0 {
-		return fmt.Errorf("%s: %w", f.Name(), errno)
-	}
-	return nil
-}
-
-func syncDir(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(unix.Syncfs(int(f.Fd())), f.Close())
+	return errors.Join(err, subvolumes.SetReadOnly(f, true))
 }
 
 // renamed returns a stream that creates its subvolume under another name. incoming has the format.

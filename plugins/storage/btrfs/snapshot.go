@@ -11,7 +11,6 @@ import (
 
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/subvolumes"
-	"etcpve/cfs/layout/draft"
 )
 
 // Snapshot keeps the state of a volume as a subvolume that cannot be written.
@@ -26,36 +25,15 @@ func (p Plugin) Snapshot(ctx context.Context, c *storage.Config, v storage.Volum
 	if _, err := os.Lstat(path + "@" + name); !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("snapshot '%s' of '%s' already exists", name, v.Name)
 	}
-	if err := p.refuseNested(ctx, c, v); err != nil {
-		return err
+	if v.Format != storage.Subvol || !subvolumes.MayHaveNested(path) {
+		return p.btrfs(ctx, "subvolume", "snapshot", "-r", path, path+"@"+name)
 	}
-	return p.btrfs(ctx, "subvolume", "snapshot", "-r", path, path+"@"+name)
-}
-
-// getChildren is BTRFS_IOC_GET_SUBVOL_ROOTREF.
-const getChildren = 0xd000943d
-
-// refuseNested fails for a volume with files in a nested subvolume: a snapshot would lack them, and a
-// rollback would lose them. It searches the directories only if the kernel knows of such a subvolume.
-func (p Plugin) refuseNested(ctx context.Context, c *storage.Config, v storage.Volume) error {
-	path, err := p.subvolume(c, v, "")
-	if err != nil || v.Format != storage.Subvol {
-		return err
-	}
-	f, err := os.Open(path)
-	if err != nil {
-		return draft.IgnoreMissing(err)
-	}
-	defer f.Close()
-	var children struct { // struct btrfs_ioctl_get_subvol_rootref_args of linux/btrfs.h
-		_     [1 + 255*2]uint64
-		Count uint8
-		_     [7]uint8
-	}
-	if ioctl(f, getChildren, &children) == nil && children.Count == 0 {
-		return nil
-	}
-	return subvolumes.CheckCopyable(ctx, path)
+	return p.staged(ctx, path+"@"+name, func(stage string) error {
+		if err := subvolumes.Snapshot(ctx, p.Run, path, stage); err != nil {
+			return err
+		}
+		return errors.Join(os.Rename(stage, path+"@"+name), subvolumes.Sync(path))
+	})
 }
 
 // DeleteSnapshot removes a state, if it exists.
@@ -68,7 +46,7 @@ func (p Plugin) DeleteSnapshot(ctx context.Context, c *storage.Config, v storage
 		return err
 	}
 	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
-		return nil
+		return removeStage(ctx, stageOf(path)) // left by an agent that was killed
 	}
 	return p.btrfs(ctx, "subvolume", "delete", path)
 }
@@ -85,7 +63,7 @@ func (p Plugin) RollbackPossible(ctx context.Context, c *storage.Config, v stora
 	if _, err := os.Lstat(path); err != nil {
 		return fmt.Errorf("can't rollback, snapshot '%s' does not exist on '%s'", name, v.Name)
 	}
-	return p.refuseNested(ctx, c, v)
+	return subvolumes.CheckRollback(ctx, strings.TrimSuffix(path, "@"+name), path)
 }
 
 // Rollback puts a copy of a state in the place of the volume, in one step.
@@ -95,34 +73,44 @@ func (p Plugin) Rollback(ctx context.Context, c *storage.Config, v storage.Volum
 	}
 	path, err := p.subvolume(c, v, "")
 	if err == nil {
-		err = p.refuseNested(ctx, c, v)
+		err = subvolumes.CheckRollback(ctx, path, path+"@"+name)
 	}
 	if err != nil {
 		return err
 	}
+	return p.cloneTo(ctx, path+"@"+name, path, exchange)
+}
+
+// cloneTo makes a writable copy of a subvolume, and has place move it to a path once it is complete.
+func (p Plugin) cloneTo(ctx context.Context, from, path string, place func(stage, path string) error) error {
 	return p.staged(ctx, path, func(stage string) error {
-		if err := p.btrfs(ctx, "subvolume", "snapshot", path+"@"+name, stage); err != nil {
+		if err := subvolumes.Clone(ctx, p.Run, from, stage); err != nil {
 			return err
 		}
-		return exchange(stage, path)
+		return place(stage, path)
 	})
+}
+
+func stageOf(path string) string {
+	return filepath.Join(filepath.Dir(path), ".stage-"+filepath.Base(path))
+}
+
+func removeStage(ctx context.Context, stage string) error {
+	if _, err := os.Lstat(stage); err != nil {
+		return nil // not there
+	}
+	return subvolumes.Delete(context.WithoutCancel(ctx), stage)
 }
 
 // staged calls f with the path of a subvolume to be, beside another, that is
 // removed afterwards if it is there. Its name is that of no volume.
 func (p Plugin) staged(ctx context.Context, path string, f func(stage string) error) error {
-	stage := filepath.Join(filepath.Dir(path), ".stage-"+filepath.Base(path))
-	remove := func() error {
-		if _, err := os.Lstat(stage); err != nil {
-			return nil // not there
-		}
-		return p.deleteWithNested(context.WithoutCancel(ctx), stage)
-	}
-	if err := remove(); err != nil { // left by an agent that was killed
+	stage := stageOf(path)
+	if err := removeStage(ctx, stage); err != nil { // left by an agent that was killed
 		return err
 	}
 	err := f(stage)
-	return errors.Join(err, remove())
+	return errors.Join(err, removeStage(ctx, stage))
 }
 
 // CreateBase renames a volume and forbids to write it.
@@ -161,9 +149,6 @@ func (p Plugin) Clone(ctx context.Context, c *storage.Config, v storage.Volume, 
 		return "", errors.New("clone_image only works on base images")
 	}
 	from, err := p.subvolume(c, v, snapshot)
-	if err == nil {
-		err = subvolumes.CheckCopyable(ctx, from)
-	}
 	if err != nil {
 		return "", err
 	}
@@ -175,5 +160,12 @@ func (p Plugin) Clone(ctx context.Context, c *storage.Config, v storage.Volume, 
 	if err != nil {
 		return "", err
 	}
-	return clone.Name, p.btrfs(ctx, "subvolume", "snapshot", from, to)
+	// Under its own name from the beginning: what a crash leaves is found by it.
+	if err := subvolumes.Clone(ctx, p.Run, from, to); err != nil {
+		if !errors.Is(err, fs.ErrExist) { // else it is not ours
+			err = errors.Join(err, removeStage(ctx, to))
+		}
+		return "", err
+	}
+	return clone.Name, nil
 }

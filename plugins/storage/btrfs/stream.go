@@ -64,9 +64,6 @@ func (p Plugin) Export(ctx context.Context, c *storage.Config, v storage.Volume,
 		return err
 	}
 	if s.Snapshot == "" {
-		if err := subvolumes.CheckCopyable(ctx, path); err != nil {
-			return err
-		}
 		if err := p.DeleteSnapshot(ctx, c, v, travel); err != nil { // left by an agent that was killed
 			return err
 		}
@@ -75,7 +72,7 @@ func (p Plugin) Export(ctx context.Context, c *storage.Config, v storage.Volume,
 		}
 	}
 	argv := []string{"btrfs", "-q", "send"}
-	if s.Base != "" {
+	if s.Base != "" && !needsFullStream(path+"@"+s.Base) {
 		argv = append(argv, "-p", path+"@"+s.Base)
 	}
 	argv = append(argv, path+"@"+cmp.Or(s.Snapshot, travel))
@@ -84,6 +81,12 @@ func (p Plugin) Export(ctx context.Context, c *storage.Config, v storage.Volume,
 		err = errors.Join(err, p.DeleteSnapshot(context.WithoutCancel(ctx), c, v, travel))
 	}
 	return err
+}
+
+// needsFullStream reports whether the receiver may be unable to apply changes to its copy of a base.
+func needsFullStream(base string) bool {
+	info, _ := infoOf(base) // "btrfs send" reports a missing base
+	return info.ReceivedUUID != [16]byte{} && subvolumes.HasFlaggedCopies(base)
 }
 
 // Import creates a volume from a stream, or continues one.

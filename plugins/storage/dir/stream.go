@@ -67,14 +67,18 @@ func (p Plugin) Export(ctx context.Context, c *storage.Config, v storage.Volume,
 			return send(to, size, path)
 		}
 	case "tar":
-		if err := subvolumes.CheckCopyable(ctx, path); err != nil {
+		mustCross, err := subvolumes.MustCross(ctx, path)
+		if err != nil {
 			return err
 		}
 		if err := binary.Write(to, binary.LittleEndian, size); err != nil {
 			return err
 		}
-		argv := []string{"tar", "--one-file-system", "--numeric-owner", "--acls", "--xattrs", "--sparse", "-C", path, "-cf", "-", "."}
-		_, err := p.Run.Run(ctx, host.Command{Argv: argv, Output: to})
+		argv := []string{"tar", "--numeric-owner", "--acls", "--xattrs", "--sparse", "-C", path, "-cf", "-", "."}
+		if !mustCross {
+			argv = slices.Insert(argv, 1, "--one-file-system")
+		}
+		_, err = p.Run.Run(ctx, host.Command{Argv: argv, Output: to})
 		return err
 	default:
 		if s.Snapshots || v.Base == "" && len(below) == 0 {

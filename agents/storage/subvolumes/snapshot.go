@@ -1,0 +1,168 @@
+package subvolumes
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"etcpve/agents/kit/fileflags"
+)
+
+// Snapshot creates a flat, read-only snapshot of a subvolume. The caller deletes it after an error.
+func Snapshot(ctx context.Context, run Runner, from, to string) error {
+	if err := snapshotTree(ctx, from, to); err != nil {
+		return err
+	}
+	var outermost []string
+	err := walkDirs(ctx, to, func(path string, inode uint64) error {
+		if inode != RootInode {
+			return nil
+		}
+		outermost = append(outermost, path)
+		return fs.SkipDir
+	})
+	if err == nil {
+		err = skipInodes(ctx, from, outermost)
+	}
+	if err != nil {
+		return err
+	}
+	for _, path := range outermost {
+		if err := errors.Join(noteFlags(ctx, to, path), toDirectory(ctx, run, path)); err != nil {
+			return err
+		}
+	}
+	return errors.Join(Sync(to), setReadOnlyAt(to, true))
+}
+
+// HasFlaggedCopies reports whether a flat snapshot cannot be the base of a stream back to where it was
+// taken. Each stream replaces the copied files with clones that have no flags, which Btrfs refuses
+// for immutable, append-only and no-COW files.
+func HasFlaggedCopies(snapshot string) bool { return readMark(snapshot) == markFlagged }
+
+func noteFlags(ctx context.Context, snapshot, nested string) error {
+	return walkFlagged(ctx, nested, func(_ string, isDir bool, flags fileflags.Flags) error {
+		if isDir {
+			flags &^= fileflags.NoCOW
+		}
+		if flags&(fileflags.Immutable|fileflags.Append|fileflags.NoCOW) == 0 {
+			return nil
+		}
+		return cmp.Or(withOpen(snapshot, func(top *os.File) error { return setMark(top, markFlagged) }), fs.SkipAll)
+	})
+}
+
+// Clone creates a writable copy of a subvolume or of its flat snapshot, with the subvolumes inside it.
+// The caller deletes it after an error.
+func Clone(ctx context.Context, run Runner, from, to string) error {
+	if err := snapshotTree(ctx, from, to); err != nil {
+		return err
+	}
+	return restoreMarked(ctx, run, to)
+}
+
+// snapshotTree takes writable snapshots of a subvolume and of those inside it. If there are any, it marks all.
+func snapshotTree(ctx context.Context, from, to string) error {
+	if !MayHaveNested(from) {
+		return withOpen(from, func(f *os.File) error { return changeEntry(createSnapshot, to, f.Fd()) })
+	}
+	fd, err := unix.OpenTree(unix.AT_FDCWD, from, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC) // without the mounts inside it
+	if err != nil {
+		return &fs.PathError{Op: "open_tree", Path: from, Err: err}
+	}
+	mount := os.NewFile(uintptr(fd), from)
+	defer mount.Close()
+	return withBeneath(mount, ".", func(top *os.File) error { return snapshotMarked(ctx, top, to) })
+}
+
+func snapshotMarked(ctx context.Context, from *os.File, to string) error {
+	if err := changeEntry(createSnapshot, to, from.Fd()); err != nil {
+		return err
+	}
+	err := withOpen(to, func(made *os.File) error { return markLike(made, from) })
+	if err != nil || !mayHaveNested(from) {
+		return err
+	}
+	return walkDirs(ctx, to, func(path string, inode uint64) error {
+		if inode != placeholderInode {
+			return nil
+		}
+		err := withBeneath(from, relative(to, path), func(nested *os.File) error { return fillPlaceholder(ctx, nested, path) })
+		if err != nil {
+			return fmt.Errorf("snapshot of a nested subvolume: %w", err)
+		}
+		return fs.SkipDir
+	})
+}
+
+// fillPlaceholder puts the snapshot of a nested subvolume in its place.
+func fillPlaceholder(ctx context.Context, nested *os.File, path string) error {
+	var s unix.Stat_t
+	if err := unix.Fstat(int(nested.Fd()), &s); err != nil || s.Ino == placeholderInode { // the volume has none there either
+		return err
+	}
+	return keepingTime(filepath.Dir(path), func() error {
+		if err := os.Remove(path); err != nil {
+			return err
+		}
+		return snapshotMarked(ctx, nested, path)
+	})
+}
+
+// withBeneath opens a directory below another. It follows no link, which a running container could put there.
+func withBeneath(root *os.File, name string, do func(*os.File) error) error {
+	path := filepath.Join(root.Name(), name)
+	fd, err := unix.Openat2(int(root.Fd()), name, &unix.OpenHow{
+		Flags:   unix.O_RDONLY | unix.O_DIRECTORY | unix.O_CLOEXEC,
+		Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS | unix.RESOLVE_NO_XDEV,
+	})
+	if err != nil {
+		return &fs.PathError{Op: "open", Path: path, Err: err}
+	}
+	f := os.NewFile(uintptr(fd), path)
+	defer f.Close()
+	return do(f)
+}
+
+// skipInodes uses up the inode numbers of a volume that copies of some trees will get in its new snapshot.
+// Otherwise a running container could create a file with the same number in the same transaction,
+// and the next incremental stream would take the two for one file.
+func skipInodes(ctx context.Context, volume string, trees []string) error {
+	skipOne := func(_ string, _ fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		f, err := os.OpenFile(volume, unix.O_TMPFILE|os.O_WRONLY, 0o600)
+		if err != nil {
+			return err
+		}
+		return errors.Join(f.Close(), ctx.Err())
+	}
+	for _, tree := range trees {
+		if err := filepath.WalkDir(tree, skipOne); err != nil && !errors.Is(err, unix.EROFS) { // nobody writes to a base
+			return err
+		}
+	}
+	return Sync(volume)
+}
+
+// CheckRollback refuses to delete the files of a nested subvolume that a snapshot has left out, as one
+// does that was not taken by Snapshot. They may be older than the snapshot.
+func CheckRollback(ctx context.Context, volume, snapshot string) error {
+	if !MayHaveNested(volume) {
+		return nil
+	}
+	filled, err := nestedWithFiles(ctx, volume)
+	for _, path := range filled {
+		if inodeOf(filepath.Join(snapshot, relative(volume, path))) == placeholderInode {
+			return fmt.Errorf("'%s' is a nested Btrfs subvolume that the snapshot lacks, and a rollback would lose its files; save them elsewhere and delete it first", path)
+		}
+	}
+	return err
+}
