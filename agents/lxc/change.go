@@ -62,7 +62,10 @@ func (a *Agent) change(ctx context.Context, vmid uint32, action Action) error {
 			return &settings.KeyError{Key: c.Key, Err: err}
 		}
 	}
-	return a.records().Update(vmid, func(r *record.Record) { r.Config, r.Warnings = want, warnOfDHCP(r.Warnings, c, want) })
+	return a.records().Update(vmid, func(r *record.Record) {
+		r.SetConfig(want)
+		r.Warnings = warnOfDHCP(r.Warnings, c, want)
+	})
 }
 
 // warnOfDHCP keeps a warning for each hot-plugged NIC whose address the container has to ask for.

@@ -24,7 +24,7 @@ func (h held) Local(vmid uint32) (keeper.Local, error) {
 		return keeper.Unrecorded, nil
 	}
 	return keeper.Local{
-		Alive: r.Holder.PID != 0 && host.Proc.Alive(r.Holder), Busy: known && (r.Crash == "" || !r.Again.IsZero()), Volumes: volumesOf(r.Section()),
+		Alive: r.Holder.PID != 0 && host.Proc.Alive(r.Holder), Busy: known && (r.Crash == "" || !r.Again.IsZero()), Volumes: volumesOf(r.Section(), r.Detached...),
 	}, err
 }
 
@@ -33,13 +33,14 @@ func (h held) Kill(_ context.Context, vmid uint32) error {
 	return ctnode.Node{RunDir: h.RunDir}.Kill(vmid)
 }
 
-// volumesOf returns the sorted volumes and host paths that a container mounts.
-func volumesOf(s *guest.Section) (all []string) {
+// volumesOf returns the sorted volumes and host paths that a container mounts, or has detached.
+func volumesOf(s *guest.Section, detached ...string) []string {
+	all := slices.Clone(detached)
 	for _, v := range guest.Volumes(layout.LXC, s) {
 		all = append(all, v.Volume)
 	}
 	slices.Sort(all)
-	return all
+	return slices.Compact(all)
 }
 
 // claim makes this node the holder of a container that it is about to start, if the start still holds.

@@ -225,6 +225,9 @@ func (c Catalog) mayRemove(u usage) error {
 		}
 	}
 	for _, g := range u.open {
+		if g.isOutOfSight {
+			return refuse("container %d runs and may still have it mounted; free it on node %s, which can check that", g.VMID, g.Node)
+		}
 		return refuse("guest %d has it open on node %s", g.VMID, g.Node)
 	}
 	return nil

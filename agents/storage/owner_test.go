@@ -1,6 +1,7 @@
 package storage_test
 
 import (
+	"crypto/sha1"
 	"errors"
 	"fmt"
 	"os"
@@ -204,5 +205,35 @@ func TestOnlyChangedConfigurationsAreReadAgain(t *testing.T) {
 		if err := c.CheckOwner(t.Context(), disk, storage.Delete); (err != nil) != step.inUse {
 			t.Errorf("after %s got %q: %v, want in use: %v", step.file, step.text, err, step.inUse)
 		}
+	}
+}
+
+// TestTheHolderRecordKeepsAVolume has a guest on another node, whose file and status do not name its volume.
+func TestTheHolderRecordKeepsAVolume(t *testing.T) {
+	const disk, config = "one:100/vm-100-disk-0.raw", "memory: 32\n"
+	for name, c := range map[string]struct {
+		kind, dir string
+		letsGo    bool
+	}{
+		"a container with a copy of the mount": {"lxc", "lxc", false},
+		"a VM whose QEMU does not answer":      {"qemu", "qemu-server", false},
+		"a VM whose record lags behind":        {"qemu", "qemu-server", true},
+	} {
+		file, record := "nodes/n2/"+c.dir+"/101.conf", "node: n2\nkind: "+c.kind+"\nstate: running\n"
+		catalog := newCluster(t, map[string]string{
+			file:              config,
+			".status/" + file: fmt.Sprintf("state: applied\ndigest: %x\nguest: running\n", sha1.Sum([]byte(config))),
+			".members":        `{"nodelist": {"n1": {"online": 1}, "n2": {"online": 1}}}`,
+			".holders/101":    record + "volume: " + disk + "\n",
+			"next-record":     record,
+		})
+		synctest.Test(t, func(t *testing.T) {
+			if c.letsGo { // a failure shows as a refusal
+				time.AfterFunc(time.Second, func() { _ = os.Rename(catalog.Tree+"/next-record", catalog.Tree+"/.holders/101") })
+			}
+			if err := catalog.CheckOwner(t.Context(), disk, storage.Delete); errors.Is(err, storage.ErrNotOwner) == c.letsGo {
+				t.Errorf("%s: got %v, want a refusal: %t", name, err, !c.letsGo)
+			}
+		})
 	}
 }

@@ -37,7 +37,9 @@ type usage struct {
 type opener struct {
 	layout.Guest
 	shares      bool
-	unconfirmed bool // see inventory.Run
+	unconfirmed bool // only its holder record says so; see inventory.Run
+
+	isOutOfSight bool // it is a container that has detached the volume, and only its node can see its mounts
 }
 
 func (u usage) claimantOf(vmid uint32) (claimant, bool) {
@@ -161,7 +163,15 @@ func (m matcher) openersAmong(ctx context.Context, runs []inventory.Run, u usage
 		if !m.countsAsUser(run, rigor) {
 			continue
 		}
-		if o, has := m.openBy(ctx, run); has || isFreedByOperator && m.mayHaveMounted(run, u) {
+		o, has := m.openBy(ctx, run)
+		switch {
+		case has || !isFreedByOperator:
+		case run.Kind == layout.LXC:
+			has, o.isOutOfSight = m.mayHaveMounted(ctx, run, u), run.Node != m.Node
+		default: // the status of a VM that does not answer lacks its detached disks, and the record follows an unplug a moment late
+			has, o.unconfirmed = m.isHeldBy(ctx, run), true
+		}
+		if has {
 			all = append(all, o)
 		}
 	}
@@ -201,17 +211,26 @@ func (u usage) owner(tree string) (claimant, bool) {
 	return candidates[0], true
 }
 
-// mayHaveMounted holds for a running container that names the volume, even as unused, and for one on
-// this node that has kept a copy of the mount after its line was deleted.
-func (c Catalog) mayHaveMounted(run inventory.Run, u usage) bool {
-	if _, isNamed := u.claimantOf(run.VMID); isNamed || run.Kind != layout.LXC {
-		return run.Kind == layout.LXC
+// mayHaveMounted holds for a running container that names the volume, even as unused, and for one that
+// has kept a copy of the mount after its line was deleted. On another node, any that has had the volume may have.
+func (m matcher) mayHaveMounted(ctx context.Context, run inventory.Run, u usage) bool {
+	if _, isNamed := u.claimantOf(run.VMID); isNamed {
+		return true
 	}
-	if canLook := run.Node == c.Node && u.path != "" && c.HasMounted != nil; !canLook {
+	if run.Node != m.Node {
+		return m.isHeldBy(ctx, run)
+	}
+	if u.path == "" || m.HasMounted == nil {
 		return false
 	}
-	isMounted, err := c.HasMounted(run.VMID, u.path)
+	isMounted, err := m.HasMounted(run.VMID, u.path)
 	return isMounted || err != nil
+}
+
+// isHeldBy reports whether the holder record of a running guest lists the wanted volume, or cannot be read.
+func (m matcher) isHeldBy(ctx context.Context, run inventory.Run) bool {
+	r, err := holders.Read(view.Dir(m.Tree), run.VMID)
+	return err != nil || slices.ContainsFunc(r.Volumes, func(volume string) bool { return m.matches(ctx, r.Node, volume) })
 }
 
 // openBy reports whether a running guest has the wanted volume open.

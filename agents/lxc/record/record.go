@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/lxc/hold"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/statefile"
 )
 
@@ -34,6 +36,17 @@ type Record struct {
 	Again    time.Time         `json:"again,omitzero"`     // when it is started again, after it ended by itself
 	Returns  int               `json:"returns,omitempty"`  // how often it did so one after the other
 	Warnings []string          `json:"warnings,omitempty"` // what this node could not do as configured
+	Detached []string          `json:"detached,omitempty"` // volumes of removed mount points, of which it may have kept a mount
+}
+
+// SetConfig notes the settings in effect after a change, and the volumes that they no longer have.
+func (r *Record) SetConfig(config map[string]string) {
+	for _, v := range guest.Volumes(layout.LXC, r.Section()) {
+		if _, _, onStorage := v.Storage(); onStorage && config[v.Key] == "" && !slices.Contains(r.Detached, v.Volume) {
+			r.Detached = append(r.Detached, v.Volume)
+		}
+	}
+	r.Config = config
 }
 
 // Raw is the name under which a record has the raw liblxc settings.

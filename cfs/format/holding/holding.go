@@ -51,7 +51,7 @@ type Record struct {
 	Node    string
 	Kind    layout.Kind
 	State   State
-	Volumes []string // that the running guest has open, spelled as in its configuration
+	Volumes []string // that the running guest has or may have open, spelled as in its configuration
 
 	RunsAs  uint32 // the VMID under which the guest runs, if its file was renamed meanwhile
 	Leaving bool   // its file is about to be moved to another node
