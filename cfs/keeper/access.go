@@ -147,6 +147,8 @@ type accessChange struct {
 	revoked  []kept.Secret        // of old objects whose names are taken
 	restored []kept.Secret        // of objects that come back
 	orphaned []kept.Secret        // of objects that go
+
+	confirmed map[kept.Entry]bool // of removed guests, which count for the present ones
 }
 
 func (k *Keeper) newAccessChange(s save) *accessChange {
@@ -200,6 +202,7 @@ func (c *accessChange) concernsNamedStorage() bool {
 func (c *accessChange) record(r *kept.Records) {
 	c.undone, c.revoked, c.restored, c.orphaned = map[kept.Object]bool{}, nil, nil, nil
 	c.recordReturningEntries(r)
+	c.recordGuestEntries(r)
 	open := r.Open()
 	for _, o := range added(c.was, c.is) {
 		c.recordArrival(r, o, open[o])
@@ -356,6 +359,7 @@ func (c *accessChange) replacedMeaning(e kept.Entry, o kept.Object) (members []s
 
 // settle makes the changes to the records that are true once the save is committed.
 func (c *accessChange) settle(r *kept.Records) {
+	r.ConfirmForGuests(c.confirmed)
 	version := kept.Digest(c.before)
 	r.List = slices.DeleteFunc(r.List, func(one *kept.Record) bool {
 		if one.Object.File() == user.File && c.path != user.File {
@@ -396,7 +400,11 @@ func (c *accessChange) confirmRewritten(r *kept.Record) {
 
 // isExpired reports whether a record is too old for undo and nothing depends on it.
 func (c *accessChange) isExpired(r *kept.Record) bool {
-	if c.now-max(r.Deleted, r.Replaced) < int64(undoLife.Seconds()) || c.path != user.File || len(c.entriesAfter) == 0 {
+	life := undoLife
+	if r.Object.Type() == kept.Guest {
+		life = guestRecordLife
+	}
+	if c.now-max(r.Deleted, r.Replaced) < int64(life.Seconds()) || c.path != user.File || len(c.entriesAfter) == 0 {
 		return false
 	}
 	r.Entries = slices.DeleteFunc(r.Entries, func(e kept.Entry) bool { return c.entriesAfter[e] == 0 })

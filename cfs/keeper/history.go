@@ -74,26 +74,32 @@ func (h *history) load() {
 }
 
 // pastEntries returns the entries that refer to an object in any version of user.cfg that the history has.
-func (k *Keeper) pastEntries(o kept.Object) (all []kept.Entry) {
+func (k *Keeper) pastEntries(o kept.Object) []kept.Entry {
+	return slices.DeleteFunc(k.entriesEverWith(o.Name()), func(e kept.Entry) bool { return !slices.Contains(e.Objects(), o) })
+}
+
+// entriesEverWith returns the sorted entries of the lines that contain a name, in user.cfg and its history.
+func (k *Keeper) entriesEverWith(name string) []kept.Entry {
 	lines, size := map[string]bool{}, 0
-	for version := range k.Past(user.File) {
+	search := func(version string) {
 		for line := range strings.SplitSeq(version, "\n") {
-			if strings.Contains(line, o.Name()) {
+			if strings.Contains(line, name) {
 				lines[line] = true
 			}
 		}
+	}
+	search(k.read(user.File))
+	for version := range k.Past(user.File) {
+		search(version)
 		if size += len(version); size > maxHistory {
 			break
 		}
 	}
+	all := map[kept.Entry]int{}
 	for line := range lines {
-		for e := range kept.Entries(line + "\n") {
-			if slices.Contains(e.Objects(), o) {
-				all = append(all, e)
-			}
-		}
+		maps.Copy(all, kept.Entries(line+"\n"))
 	}
-	return all
+	return slices.Sorted(maps.Keys(all))
 }
 
 // findOrphans returns records for the secrets and entries of objects that were deleted before

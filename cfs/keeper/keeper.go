@@ -90,6 +90,7 @@ func (k *Keeper) Commit(c *command.Command, commit func() (tree.Result, error)) 
 			return tree.Result{}, err
 		}
 	}
+	k.recordLeavingGuest(c)
 	concerned := c.Op == command.Write && c.Time != tree.Claimed || c.Op == command.Remove || c.Op == command.Rename
 	if !concerned || k.preparationOf(c.Path) == nil && k.preparationOf(c.To) == nil {
 		return commit()

@@ -49,13 +49,13 @@ func (a Accounts) save(ctx context.Context, file string, change func(before stri
 }
 
 // staleEntries returns what deleted users and tokens have left in user.cfg. It has no effect and
-// goes with the next change. The entries of deleted groups, roles and pools stay: they may still
+// goes with the next change. The entries of deleted groups, roles, pools and guests stay: they may still
 // restrict somebody.
 func staleEntries(r *kept.Records, content string) map[kept.Entry]bool {
 	stale := map[kept.Entry]bool{}
 	for _, l := range r.Leftovers(content) {
 		_, _, isACL := l.Grant()
-		if t := l.Of.Object.Type(); !l.IsNoAccess() && (!isACL || t == kept.User || t == kept.Token) {
+		if t := l.Of.Object.Type(); !l.IsNoAccess() && t != kept.Guest && (!isACL || t == kept.User || t == kept.Token) {
 			stale[l.Entry] = true
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"strconv"
 
 	"etcpve/agents/guest/guestkit"
+	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout/treefile"
@@ -32,7 +33,12 @@ func (a Accounts) AddPool(ctx context.Context, name string, s Settings) error {
 // ModifyPool changes a pool: its comment, and guests and storages that join or
 // leave it. A guest leaves another pool only if it may be moved.
 func (a Accounts) ModifyPool(ctx context.Context, name string, s Settings) error {
-	return a.edit(ctx, "update pools", func(c *user.Config) error {
+	records, err := a.records()
+	if err != nil {
+		return err
+	}
+	held, asked := records.HeldBack(), map[kept.Entry]bool{}
+	err = a.edit(ctx, "update pools", func(c *user.Config) error {
 		p := c.Pools[name]
 		if p == nil {
 			return fmt.Errorf("pool '%s' does not exist", name)
@@ -46,7 +52,10 @@ func (a Accounts) ModifyPool(ctx context.Context, name string, s Settings) error
 			if err != nil {
 				return fmt.Errorf("'%s' is not a VMID", id)
 			}
-			if err := member(c, name, vmid, leave, move); err != nil {
+			place := kept.PoolMember(c.VMs[vmid], id)
+			if held[place] && !leave && p.VMs[vmid] {
+				asked[place] = true
+			} else if err := member(c, name, vmid, leave, move || held[place]); err != nil {
 				return err
 			}
 		}
@@ -64,6 +73,10 @@ func (a Accounts) ModifyPool(ctx context.Context, name string, s Settings) error
 		}
 		return nil
 	})
+	if err != nil {
+		return err
+	}
+	return a.confirm(ctx, asked)
 }
 
 // member has a guest join a pool or leave it.

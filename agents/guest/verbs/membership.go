@@ -11,6 +11,7 @@ import (
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
+	"etcpve/cfs/format/trash"
 	"etcpve/cfs/format/user"
 )
 
@@ -46,6 +47,9 @@ func (j Work) HasPool(ctx context.Context, name string) error {
 func (j Work) JoinPool(ctx context.Context, name string, vmid uint32) error {
 	if name == "" {
 		return nil
+	}
+	if err := j.Patiently(ctx, func() error { return trash.Dir(ctx, j.Tree).ConfirmPool(vmid, name) }); err != nil {
+		return err
 	}
 	return j.revise(ctx, user.File, func(text string) string { return inPool(text, name, vmid) })
 }

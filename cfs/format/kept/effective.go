@@ -20,7 +20,7 @@ type Effective struct {
 	// give too, so they restrict as they did and grant nothing. It is nil if there are none.
 	Limit *user.Config
 
-	// LimitPools are the deleted pools of guests and storages, by ACL path.
+	// LimitPools are the deleted pools of guests and storages, and those in which a guest's place is held back, by ACL path.
 	LimitPools map[string][]string
 }
 
@@ -62,9 +62,12 @@ func (r *Records) Explain(content string) (warnings []text.Error) {
 	for _, l := range r.Leftovers(content) {
 		if l.Of.Replaced != 0 && !l.IsNoAccess() {
 			kind, _, _ := strings.Cut(string(l.Entry), ":")
-			warnings = append(warnings, text.Error{File: user.File, Line: l.Line, Key: kind, Message: fmt.Sprintf(
-				"'%s' was written for an earlier %s '%s' and grants nothing; to confirm it, set it with pveum",
-				l.Entry, l.Of.Object.Type(), l.Of.Object.Name())})
+			message := fmt.Sprintf("'%s' was written for an earlier %s '%s' and grants nothing; to confirm it, set it with pveum",
+				l.Entry, l.Of.Object.Type(), l.Of.Object.Name())
+			if l.Of.Object.Type() == Guest {
+				message += fmt.Sprintf(", or add the line '%s'", AnyGuestLine(l.Of.Object))
+			}
+			warnings = append(warnings, text.Error{File: user.File, Line: l.Line, Key: kind, Message: message})
 		}
 	}
 	slices.SortStableFunc(warnings, func(a, b text.Error) int { return cmp.Compare(a.Line, b.Line) })
@@ -87,6 +90,9 @@ func (r *Records) Apply(content string) Effective {
 	l := limit{config: e.Config, open: r.Open(), leftovers: map[Entry][]*Record{}, names: map[*Record]string{}, pools: map[string][]string{}}
 	for _, one := range leftovers {
 		l.leftovers[one.Entry] = append(l.leftovers[one.Entry], one.Of)
+		if pool, vmid, ok := one.poolMember(); ok {
+			l.pools[guestPath+vmid] = append(l.pools[guestPath+vmid], pool)
+		}
 	}
 	if c := l.parse(live, Entries(content)); !maps.Equal(c.Grants(), e.Config.Grants()) || len(l.pools) > 0 {
 		e.Limit, e.LimitPools = c, l.pools

@@ -14,6 +14,7 @@ import (
 //	acl:1:/vms/100:ann@pve:PVEAuditor   one role of one user, token or @group on a path
 //	group:admins:ann@pve                one membership
 //	pool:web:nas                        one storage of a pool
+//	pool:web:/vms/100                   one guest of a pool
 //	token:ann@pve!ci                    a token, which belongs to its user
 type Entry string
 
@@ -58,6 +59,9 @@ func entriesOf(r user.Record) (all []Entry) {
 			all = append(all, Entry("group:"+r.Field(0)+":"+member))
 		}
 	case "pool":
+		for _, vmid := range schema.SplitList(r.Field(2)) {
+			all = append(all, PoolMember(r.Field(0), vmid))
+		}
 		for _, storage := range schema.SplitList(r.Field(3)) {
 			all = append(all, Entry("pool:"+r.Field(0)+":"+storage))
 		}
@@ -74,7 +78,11 @@ func entriesOf(r user.Record) (all []Entry) {
 
 // Objects returns the objects that an entry refers to. An entry of a user also refers to the
 // user's realm, and one of a group NAME-REALM to the realm that a sync may have taken it from.
+// For guests, see GrantsOn.
 func (e Entry) Objects() []Object {
+	if _, _, isGuest := e.poolMember(); isGuest {
+		return nil
+	}
 	g, _, isACL := e.Grant()
 	if !isACL {
 		who := string(e[strings.LastIndex(string(e), ":")+1:])
@@ -113,6 +121,9 @@ func holderObjects(who string) (all []Object) {
 	return append(all, User.Named(who), Realm.Named(who[strings.LastIndex(who, "@")+1:]))
 }
 
+// memberLists has the fields that list members, for each kind of line, with what precedes a member in its entry.
+var memberLists = map[string]map[int]string{"group": {1: ""}, "pool": {2: guestPath, 3: ""}}
+
 // Without returns user.cfg without some entries. All other lines keep every byte.
 func Without(content string, drop map[Entry]bool) string {
 	if len(drop) == 0 {
@@ -126,10 +137,13 @@ func Without(content string, drop map[Entry]bool) string {
 			continue
 		}
 		left := ""
-		if list, hasMembers := map[string]int{"group": 1, "pool": 3}[r.Kind]; hasMembers {
-			r.Fields[list] = strings.Join(slices.DeleteFunc(schema.SplitList(r.Field(list)), func(member string) bool {
-				return drop[Entry(r.Kind+":"+r.Field(0)+":"+member)]
-			}), ",")
+		if lists, hasMembers := memberLists[r.Kind]; hasMembers {
+			for field, prefix := range lists {
+				isGone := func(member string) bool { return drop[Entry(r.Kind+":"+r.Field(0)+":"+prefix+member)] }
+				if members := schema.SplitList(r.Field(field)); slices.ContainsFunc(members, isGone) {
+					r.Fields[field] = strings.Join(slices.DeleteFunc(members, isGone), ",")
+				}
+			}
 			left = r.Kind + ":" + strings.Join(r.Fields, ":") + "\n"
 		} else {
 			for _, e := range slices.DeleteFunc(entries, isDropped) {

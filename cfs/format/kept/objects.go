@@ -35,6 +35,7 @@ const (
 	Realm Type = "realm"
 
 	Storage Type = "storage"
+	Guest   Type = "guest" // named by its VMID; it has a file of its own
 )
 
 // An Object is a type and a name: "user:ann@pve".

@@ -14,7 +14,7 @@ import (
 // AccessFile holds the Records, in JSON.
 const AccessFile = Dir + "/access.json"
 
-// Records describe deleted users, tokens, groups, roles, pools, realms and storages, oldest first.
+// Records describe deleted users, tokens, groups, roles, pools, realms, storages and guests, oldest first.
 type Records struct {
 	List []*Record `json:"records"`
 
@@ -38,6 +38,7 @@ type Record struct {
 	Final string `json:"final,omitempty"`
 
 	// Members are as in Definition. Unknown is set if the object was gone before records were kept.
+	// Those of a guest are the entries that it has had, and its Entries those of them that have come back.
 	Members []string `json:"members,omitempty"`
 	Unknown bool     `json:"unknown,omitempty"`
 
@@ -140,6 +141,7 @@ func (r *Record) LastVersion() string { return cmp.Or(r.Version, r.Final) }
 
 // Confirm lets entries count for the objects that have their names now.
 func (r *Records) Confirm(entries map[Entry]bool) {
+	r.ConfirmForGuests(entries)
 	for _, one := range r.List {
 		one.Entries = slices.DeleteFunc(one.Entries, func(e Entry) bool { return entries[e] })
 	}

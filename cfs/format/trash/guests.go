@@ -10,6 +10,7 @@ import (
 
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/kept"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
 )
@@ -187,6 +188,9 @@ func (b Bin) Complete(e Entry) error {
 			return err
 		}
 	}
+	if err := b.editAccessRecords(e.VMID, func(r *kept.Records) { r.ForgetRemoval(e.VMID, e.Time) }); err != nil {
+		return err
+	}
 	return b.Forget(e)
 }
 
@@ -225,9 +229,9 @@ func (b Bin) Store(e Entry) error {
 }
 
 func (b Bin) storeFirewall(e Entry) error {
-	kept, e1 := b.View.Read(e.FirewallPath())
+	stored, e1 := b.View.Read(e.FirewallPath())
 	now, e2 := b.View.Read(layout.FirewallPath(e.VMID))
-	if err := errors.Join(e1, e2); err != nil || !bytes.Equal(kept, now) || e.Reason != Destroyed && b.Runs(e.VMID) {
+	if err := errors.Join(e1, e2); err != nil || !bytes.Equal(stored, now) || e.Reason != Destroyed && b.Runs(e.VMID) {
 		return draft.IgnoreMissing(err)
 	}
 	return b.Files.Remove(layout.FirewallPath(e.VMID))

@@ -110,7 +110,7 @@ func membershipsOf(v *view.View, vmid uint32) (all []Membership, err error) {
 			all = append(all, syntaxOf(file).find(text, vmid)...)
 		}
 	}
-	return all, nil
+	return withoutHeldBack(v, vmid, all), nil
 }
 
 // editShared applies a change for each membership, with one save of each file.
@@ -141,7 +141,7 @@ func (b Bin) removeMemberships(e Entry) error {
 
 // addMemberships leaves out, with a warning, those whose user, pool or job has been deleted.
 func (b Bin) addMemberships(e Entry, to layout.Guest) error {
-	if err := b.passRestrictions(e.VMID, to.VMID); err != nil {
+	if err := errors.Join(b.passRestrictions(e.VMID, to.VMID), b.confirmRights(to.VMID, e.Memberships)); err != nil {
 		return err
 	}
 	return b.editShared(e.Memberships, func(text string, m Membership) string {

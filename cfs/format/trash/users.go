@@ -102,9 +102,8 @@ func (b Bin) checkSurvivors(text string, e Entry, m Membership) error {
 	if m.Key == aclKey {
 		objects = []format.Object{subjectOf(m.Owner), {Kind: format.Role, ID: m.Value}}
 	}
-	content, e1 := b.View.Text(kept.AccessFile)
-	records, e2 := kept.ParseRecords([]byte(content))
-	if err := errors.Join(e1, e2); err != nil {
+	records, err := accessRecords(b.View)
+	if err != nil {
 		return err
 	}
 	now := format.Scan(user.File, text)
@@ -122,15 +121,10 @@ func (b Bin) checkSurvivors(text string, e Entry, m Membership) error {
 // guest's new VMID. The records of those objects name the guest by its number.
 func (b Bin) passRestrictions(from, to uint32) error {
 	old, now := fmt.Sprint("/vms/", from), fmt.Sprint("/vms/", to)
-	content, err := b.View.Text(kept.AccessFile)
-	if err != nil || from == to || !strings.Contains(content, old) {
-		return err
+	if from == to {
+		return nil
 	}
-	return b.Files.Edit(kept.AccessFile, func(content []byte) ([]byte, error) {
-		records, err := kept.ParseRecords(content)
-		if err != nil {
-			return nil, err
-		}
+	return b.editAccessRecords(from, func(records *kept.Records) {
 		for _, r := range records.List {
 			if slices.Contains(r.Members, old) && !slices.Contains(r.Members, now) {
 				r.Members = append(r.Members, now)
@@ -143,8 +137,64 @@ func (b Bin) passRestrictions(from, to uint32) error {
 				}
 			}
 		}
+	})
+}
+
+func accessRecords(v *view.View) (*kept.Records, error) {
+	content, e1 := v.Text(kept.AccessFile)
+	records, e2 := kept.ParseRecords([]byte(content))
+	return records, errors.Join(e1, e2)
+}
+
+// editAccessRecords changes the records of deleted objects, unless none of them names a VMID.
+func (b Bin) editAccessRecords(vmid uint32, change func(*kept.Records)) error {
+	content, err := b.View.Text(kept.AccessFile)
+	if err != nil || !strings.Contains(content, fmt.Sprint("/vms/", vmid)) {
+		return err
+	}
+	return b.Files.Edit(kept.AccessFile, func(content []byte) ([]byte, error) {
+		records, err := kept.ParseRecords(content)
+		if err != nil {
+			return nil, err
+		}
+		change(records)
 		return records.Bytes(), nil
 	})
+}
+
+// ConfirmPool lets a guest's place in a pool count, although an earlier guest with its VMID had the same.
+func (b Bin) ConfirmPool(vmid uint32, pool string) error {
+	return b.confirmRights(vmid, []Membership{{File: user.File, Key: poolKey, Owner: pool}})
+}
+
+// confirmRights does that for all memberships in user.cfg.
+func (b Bin) confirmRights(vmid uint32, all []Membership) error {
+	entries := map[kept.Entry]bool{}
+	for _, m := range all {
+		entries[m.entry(vmid)] = true
+	}
+	return b.editAccessRecords(vmid, func(r *kept.Records) { r.ConfirmForGuests(entries) })
+}
+
+// withoutHeldBack leaves out the rights of earlier guests, which a restore or a new VMID would put in force.
+func withoutHeldBack(v *view.View, vmid uint32, all []Membership) []Membership {
+	records, err := accessRecords(v)
+	if err != nil {
+		return all // nobody has any right while the records are unreadable
+	}
+	held := records.HeldBack()
+	return slices.DeleteFunc(all, func(m Membership) bool { return held[m.entry(vmid)] })
+}
+
+// entry returns a guest's membership as an entry of user.cfg, and "" if it is in another file.
+func (m Membership) entry(vmid uint32) kept.Entry {
+	switch {
+	case m.File != user.File:
+		return ""
+	case m.Key == poolKey:
+		return kept.PoolMember(m.Owner, fmt.Sprint(vmid))
+	}
+	return kept.ACL(user.Grant{Path: fmt.Sprint("/vms/", vmid), Who: m.Owner, Role: m.Value}, m.Text != "" && m.Text != "0")
 }
 
 // Denies reports whether the entry has a NoAccess permission for a user, or for a group of that user.
