@@ -338,6 +338,9 @@ func TestWhyAContainerCannotStart(t *testing.T) {
 		{"rootfs: " + filepath.Join(n.images, "gone") + "\n", "nodes/n1/lxc/%d.conf:2: rootfs: stat "},
 		{"rootfs: " + root + "\nmp0: " + n.images + ",mp=/bin/busybox/x\n", "mp0: '/bin/busybox' is not a directory in the container, or is a symbolic link"},
 		{"rootfs: " + root + "\nlxc.hook.pre-start: /bin/false\n", "Script exited with status 1"},
+		{"rootfs: " + root + "\nlxc.idmap: u 0 200000 65536\nlxc.idmap: g 0 200000 65536\n", "its files belong to UID 100000 of the node, but the container's root is UID 200000"},
+		{"rootfs: " + root + "\nlxc.idmap: u 0 100000 65536\nlxc.idmap: g 0 200000 65536\n", "its files belong to GID 100000 of the node, but the container's root is GID 200000"},
+		{"rootfs: " + root + "\nlxc.idmap: u 0 90000 65536\nlxc.idmap: g 0 90000 65536\n", "its files belong to UID 100000 of the node, but the container's root is UID 90000"},
 	} {
 		n.conf("unprivileged: 1\n" + c.conf)
 		n.power(power.Running)
@@ -347,9 +350,12 @@ func TestWhyAContainerCannotStart(t *testing.T) {
 		}
 		n.await(want)
 	}
-	n.conf("unprivileged: 1\nrootfs: " + root + "\nlxc.idmap: u 0 200000 65536\nlxc.idmap: g 0 200000 65536\n")
+	n.await("state: failed")
+	n.must(os.Chown(root, 200000, 200000))        // one directory is no reason to refuse
+	n.must(os.Chown(root+"/etc", 101000, 101000)) // nor is a user of the container
+	n.conf("unprivileged: 1\nrootfs: " + root + "\n")
 	n.await("guest: running")
-	n.await("warning: rootfs: its top directory belongs to UID 100000 of the node, but the container's root is UID 200000")
+	n.await("warning: rootfs: its top directory belongs to UID 200000 of the node, but the container's root is UID 100000")
 }
 
 // TestAFileChangesARunningContainer edits the configuration of one that runs. Its root is a

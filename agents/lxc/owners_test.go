@@ -42,3 +42,11 @@ func ownerOf(t *testing.T, path string) uint32 {
 	}
 	return info.Sys().(*syscall.Stat_t).Uid
 }
+
+func TestTheVolumesMapMakesUpForAnotherBase(t *testing.T) {
+	n := newNode(t)
+	n.conf("unprivileged: 1\nrootfs: " + n.busybox("ct", true) + ",idmap=u:0:100000:65536;g:0:100000:65536\nlxc.idmap: u 0 200000 65536\nlxc.idmap: g 0 200000 65536\n")
+	n.power(power.Running)
+	n.await("guest: running")
+	n.expect("touch /etc/made && stat -c %u:%g /etc", "0:0")
+}

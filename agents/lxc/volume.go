@@ -35,8 +35,8 @@ const smallestImage = 4096
 
 // mount finds what is behind a volume, a path or a device of a container.
 func (a *Agent) mount(ctx context.Context, v guest.Volume, maps []guest.IDMap) (m hold.Mount, err error) {
-	m = hold.Mount{Key: v.Key, Source: v.Volume, Target: v.Options["mp"]}
-	if !filepath.IsAbs(v.Volume) {
+	m = hold.Mount{Key: v.Key, Source: v.Volume, Target: v.Options["mp"], IsPath: filepath.IsAbs(v.Volume)}
+	if !m.IsPath {
 		at, err := a.Storages.Locate(v.Volume)
 		if err == nil && at.Volume.Content != storage.Rootdir {
 			err = at.Config.Keeps(storage.Rootdir)
@@ -55,7 +55,7 @@ func (a *Agent) mount(ctx context.Context, v guest.Volume, maps []guest.IDMap) (
 	if m.Directory = info.IsDir(); !m.Directory && !info.Mode().IsRegular() && info.Mode()&os.ModeDevice == 0 {
 		return m, fmt.Errorf("%s: not a directory, an image file or a block device", m.Source)
 	}
-	if info.Mode().IsRegular() && filepath.IsAbs(v.Volume) && info.Size() < smallestImage {
+	if info.Mode().IsRegular() && m.IsPath && info.Size() < smallestImage {
 		return m, fmt.Errorf("%s is a plain file, but a mount point needs a directory, a block device or the image of a file system: use lxc.mount.entry", m.Source)
 	}
 	on := func(key string) bool {

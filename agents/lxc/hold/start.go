@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -18,6 +19,7 @@ import (
 
 	"etcpve/agents/lxc/inside"
 	"etcpve/agents/lxc/setup"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/lazyregexp"
 )
 
@@ -64,16 +66,31 @@ func (o Order) Start(ctx context.Context) error {
 	return o.launch(ctx, command, unchecked, log)
 }
 
-// checkOwner leaves a warning if the root directory does not belong to the container's root, as
-// after a change of lxc.idmap. Such a container starts, but can write nothing.
+// checkOwner refuses a root whose files were made for another ID map: the container could write nothing,
+// or would mix two sets of owners. If only the top directory has another owner, it leaves a warning.
 func (o Order) checkOwner(root string) error {
-	var st unix.Stat_t
-	if err := unix.Stat(root, &st); err != nil || int(st.Uid) == o.Owner.UID {
+	var top, etc unix.Stat_t
+	if err := unix.Stat(root, &top); err != nil {
 		return err
 	}
-	text := fmt.Sprintf("rootfs: its top directory belongs to UID %d of the node, but the container's root is UID %d: "+
-		"correct lxc.idmap or the volume's idmap, or change the owners of the files", st.Uid, o.Owner.UID)
-	return os.WriteFile(o.File(Warning), []byte(text), 0o600)
+	if unix.Lstat(filepath.Join(root, "etc"), &etc) != nil {
+		etc = top // an image of one program may have none
+	}
+	const mismatch = "rootfs: %s to %s %d of the node, but the container's root is %[2]s %[4]d: " +
+		"correct lxc.idmap or the volume's idmap, or change the owners of the files"
+	for _, id := range []struct {
+		kind           string
+		top, etc, want int
+	}{{"UID", int(top.Uid), int(etc.Uid), o.Owner.UID}, {"GID", int(top.Gid), int(etc.Gid), o.Owner.GID}} {
+		isOnlyRead := slices.Contains(o.Root.Options, "ro") || o.Root.IsPath && id.top == 0 // the node lends its own files
+		if guest.IsOfOtherMap(id.top, id.want) && guest.IsOfOtherMap(id.etc, id.want) && !isOnlyRead {
+			return fmt.Errorf(mismatch, "its files belong", id.kind, id.top, id.want)
+		}
+	}
+	if int(top.Uid) == o.Owner.UID {
+		return nil
+	}
+	return os.WriteFile(o.File(Warning), fmt.Appendf(nil, mismatch, "its top directory belongs", "UID", top.Uid, o.Owner.UID), 0o600)
 }
 
 // launch starts liblxc's program, and takes part in the start by the socket that is its standard

@@ -68,6 +68,13 @@ func HostID(maps []IDMap, kind string) uint64 {
 	return 0
 }
 
+// IsOfOtherMap reports whether the owner of a container's system files, as the host knows it, comes from
+// another map than the one that starts at root. Some images give those files to an ordinary user.
+func IsOfOtherMap(owner, root int) bool {
+	isOrdinaryUser := owner > root && owner < root+hostIDs && owner != firstHostID
+	return owner != root && !isOrdinaryUser
+}
+
 // CheckIDMaps refuses maps in which an id appears twice. Neighbours in the
 // order of ids are compared, so it takes n log n steps.
 func CheckIDMaps(maps []IDMap) error {
