@@ -49,7 +49,8 @@ func (a *Agent) change(ctx context.Context, vmid uint32, action Action) error {
 	if want[c.Key] = c.Value; c.Value == "" {
 		delete(want, c.Key)
 	}
-	busy, err := a.changeOn(ctx, vmid, r, c, record.Record{Config: want}.Section())
+	after := record.Record{Config: want}.Section()
+	busy, err := a.changeOn(ctx, vmid, r, c, after)
 	if err != nil {
 		return &settings.KeyError{Key: c.Key, Err: fmt.Errorf("%s: %w", c, err)}
 	}
@@ -57,8 +58,9 @@ func (a *Agent) change(ctx context.Context, vmid uint32, action Action) error {
 		a.holdOn(vmid, c.Key)
 		return nil
 	}
-	if series, _, _ := guest.Series(c.Key); series == "net" || c.Do == live.Hostname {
-		if err := a.rewrite(ctx, vmid, r.Holder.PID, record.Record{Config: want}.Section()); err != nil {
+	showsOtherFiles := len(settings.SetupVolumes(r.Section())) != len(settings.SetupVolumes(after))
+	if series, _, _ := guest.Series(c.Key); series == "net" || c.Do == live.Hostname || showsOtherFiles {
+		if err := a.rewrite(ctx, vmid, r.Holder.PID, after); err != nil {
 			return &settings.KeyError{Key: c.Key, Err: err}
 		}
 	}
@@ -86,11 +88,11 @@ func (a *Agent) rewrite(ctx context.Context, vmid uint32, holder int, s *guest.S
 	if !settings.Single(s) && s.Get("ostype") == setup.Unmanaged {
 		return nil
 	}
-	inner, err := setup.Read(s, setup.ThisNode())
+	inner, mounts, err := a.setupOf(ctx, s)
 	if err != nil {
 		return err
 	}
-	return a.inside(ctx, vmid, hold.Change{Holder: holder, Setup: &inner})
+	return a.inside(ctx, vmid, hold.Change{Holder: holder, Setup: inner, SetupMounts: mounts})
 }
 
 // changeOn does it; busy says that the container does not let go.

@@ -204,13 +204,13 @@ func TestAVolumeThatIsOnlyPartlyInEffect(t *testing.T) {
 	root := n.busybox("box", true)
 	n.must(os.WriteFile(filepath.Join(root, "my app"), []byte("#!/bin/sh\nexec sleep 600\n"), 0o755))
 	conf := "rootfs: " + root + "\nunprivileged: 1\nentrypoint: '/my app'\n"
-	n.conf(conf + "mp0: " + volume(1) + ",mp=/data,backup=1\nmp1: " + volume(2) + ",mp=/etc\n")
+	n.conf(conf + "mp0: " + volume(1) + ",mp=/data,backup=1\nmp1: " + volume(2) + ",mp=/etc,ro=1\n")
 	n.power(power.Running)
 	n.await("guest: running")
 	n.await("warning: mp1: changes of the host name")
 
 	n.in("sh", "-c", "mount -t tmpfs own /etc")
-	n.conf(conf + "mp0: " + volume(3) + ",mp=/data,backup=1\nmp1: " + volume(2) + ",mp=/etc\n")
+	n.conf(conf + "mp0: " + volume(3) + ",mp=/data,backup=1\nmp1: " + volume(2) + ",mp=/etc,ro=1\n")
 	n.await("warning: mp1: is not mounted at /etc")
 	at := tasks.Node{Files: n.new().files(), RunDir: filepath.Join(n.run, "run"), Catalog: n.new().Storages}
 	err := dump.Write(t.Context(), at.Job(n.vmid, map[string]string{}, new(task.Log).Beside("", func(string) {})), job.Backup{Mode: "snapshot"}, io.Discard)

@@ -165,11 +165,9 @@ func (a *Agent) describe(ctx context.Context, vmid uint32, d Desired) (o hold.Or
 		}
 		o.NICs = append(o.NICs, n)
 	}
-	inner, err := setup.Read(d.Main, setup.ThisNode())
-	if err != nil {
+	if o.Setup, o.SetupMounts, err = a.setupOf(ctx, d.Main); err != nil {
 		return o, out, err
 	}
-	o.Setup = &inner
 	var warnings []string
 	if o.Groups, err = settings.IgnoredGroups(d.Main); err != nil {
 		return o, out, err
@@ -195,6 +193,23 @@ func (a *Agent) describe(ctx context.Context, vmid uint32, d Desired) (o hold.Or
 	out, err = settings.Build(c, node)
 	out.Warnings = append(out.Warnings, warnings...)
 	return o, out, err
+}
+
+// setupOf returns what the files of a container's distribution are to say, and the mount points that have such files.
+func (a *Agent) setupOf(ctx context.Context, s *guest.Section) (_ *setup.Settings, mounts []hold.Mount, _ error) {
+	inner, e1 := setup.Read(s, setup.ThisNode())
+	maps, e2 := guest.IDMaps(s)
+	if err := errors.Join(e1, e2); err != nil {
+		return nil, nil, err
+	}
+	for _, v := range settings.SetupVolumes(s) {
+		m, err := a.mount(ctx, v, maps)
+		if err != nil {
+			return nil, nil, fmt.Errorf("%s: %w", v.Key, err)
+		}
+		mounts = append(mounts, m)
+	}
+	return &inner, mounts, nil
 }
 
 // mounts finds what is behind the root and the mount points of a container.

@@ -22,6 +22,7 @@ type Change struct {
 	Rule          string          `json:",omitempty"` // a device that it may use from now on
 	Hostname      string          `json:",omitempty"`
 	Setup         *setup.Settings `json:",omitempty"` // what the files of its distribution are to say
+	SetupMounts   []Mount         `json:",omitempty"` // that have such files
 	NIC           *nic.NIC        `json:",omitempty"` // to be turned on, with its addresses
 	Before        []nic.Route     `json:",omitempty"` // which that had
 	Gateways      *nic.NIC        `json:",omitempty"` // whose gateways are set where no default route is left
@@ -40,7 +41,8 @@ type Answer struct {
 func (o Order) Change(ctx context.Context, c Change) (a Answer, err error) {
 	switch {
 	case c.Setup != nil:
-		err = o.follow(c.Holder, c.Setup)
+		o.Setup, o.SetupMounts = c.Setup, c.SetupMounts
+		err = o.follow(ctx, c.Holder)
 	case c.Hostname != "":
 		err = rename(c.First, c.Hostname)
 	case c.NIC != nil:

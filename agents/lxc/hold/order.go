@@ -34,7 +34,8 @@ type Order struct {
 	Groups  []uint32 // supplementary groups of the first process, if liblxc would ignore them
 	Setup   *setup.Settings
 
-	HasMounts bool // mount points or raw settings add files to those of the root
+	SetupMounts []Mount // those of Mounts that have files of Setup
+	HasMounts   bool    // mount points or raw settings add files to those of the root
 }
 
 // An Owner is a user and a group of the node.

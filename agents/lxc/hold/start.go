@@ -30,12 +30,8 @@ const startPoll = time.Millisecond
 // where the container's root is mounted. It returns when the container has begun, or with
 // what is wrong. The process outlives the caller, whose thread is of no use afterwards.
 func (o Order) Start(ctx context.Context) error {
-	if err := unix.Unshare(unix.CLONE_NEWNS | unix.CLONE_FS); err != nil {
-		return fmt.Errorf("cannot create a private mount namespace: %w", err)
-	}
-	// What the node unmounts goes here too, what is mounted here is nobody else's.
-	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
-		return fmt.Errorf("cannot create a private mount namespace: %w", err)
+	if err := unshareMounts(); err != nil {
+		return err
 	}
 	if err := writeMaps(); err != nil {
 		return err
@@ -62,8 +58,24 @@ func (o Order) Start(ctx context.Context) error {
 		return err
 	}
 	defer log.Close()
-	o.setUp(root, log, (*setup.Container).Start)
+	release, err := o.withSetupMounts(ctx, root, func() { o.setUp(root, log, (*setup.Container).Start) })
+	defer release()
+	if err != nil {
+		return err
+	}
 	return o.launch(ctx, command, unchecked, log)
+}
+
+// unshareMounts gives the calling thread a mount namespace of its own.
+func unshareMounts() error {
+	if err := unix.Unshare(unix.CLONE_NEWNS | unix.CLONE_FS); err != nil {
+		return fmt.Errorf("cannot create a private mount namespace: %w", err)
+	}
+	// What the node unmounts goes here too, what is mounted here is nobody else's.
+	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
+		return fmt.Errorf("cannot create a private mount namespace: %w", err)
+	}
+	return nil
 }
 
 // checkOwner refuses a root whose files were made for another ID map: the container could write nothing,

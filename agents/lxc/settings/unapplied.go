@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
 
@@ -21,20 +22,37 @@ func Unapplied(s *guest.Section) (warnings []string) {
 			warnings = append(warnings, key+": ip6=dhcp is not applied, because the node has no DHCPv6 client: use auto or a static address")
 		}
 	}
-	isSystem := !Single(s) && s.Get("ostype") != "unmanaged"
 	for _, v := range guest.Volumes(layout.LXC, s) {
-		at, hidden := v.MountPath(), ""
-		switch {
-		case v.Key == "rootfs":
-			continue
-		case at == "/etc" && (isSystem || Single(s)):
-			hidden = "the host name, name servers and addresses"
-		case isSystem && slices.ContainsFunc(networkDirs, func(dir string) bool { return guest.Covers(at, dir) }):
-			hidden = "addresses"
-		default:
-			continue
+		if hidden := settingsOn(s, v); hidden != "" && !isOwnAndWritable(v) {
+			warnings = append(warnings, fmt.Sprintf("%s: changes of %s are not written to the files in %s, "+
+				"because it is read-only, shared or a path of the node: edit them yourself, or use a volume", v.Key, hidden, v.MountPath()))
 		}
-		warnings = append(warnings, fmt.Sprintf("%s: changes of %s are not written to the files in %s, because it is a mount point: edit them in the container", v.Key, hidden, at))
 	}
 	return warnings
+}
+
+// SetupVolumes returns the mount points to which names and addresses are written, outermost first.
+func SetupVolumes(s *guest.Section) []guest.Volume {
+	return slices.DeleteFunc(guest.InMountOrder(guest.Volumes(layout.LXC, s)), func(v guest.Volume) bool {
+		return settingsOn(s, v) == "" || !isOwnAndWritable(v)
+	})
+}
+
+// settingsOn says which settings have their files on a mount point; "" if none.
+func settingsOn(s *guest.Section, v guest.Volume) string {
+	isSystem := !Single(s) && s.Get("ostype") != "unmanaged"
+	switch at := v.MountPath(); {
+	case v.Key == "rootfs":
+	case at == "/etc" && (isSystem || Single(s)):
+		return "the host name, name servers and addresses"
+	case isSystem && slices.ContainsFunc(networkDirs, func(dir string) bool { return guest.Covers(at, dir) }):
+		return "addresses"
+	}
+	return ""
+}
+
+// isOwnAndWritable is false for a mount point whose files the node or other containers may use too.
+func isOwnAndWritable(v guest.Volume) bool {
+	_, _, onStorage := v.Storage()
+	return onStorage && !schema.IsTrue(v.Options["ro"], false) && !schema.IsTrue(v.Options["shared"], false)
 }
