@@ -2,36 +2,87 @@ package cluster
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"slices"
 
 	"etcpve/cfs/command"
+	"etcpve/cfs/format/backupcron"
 	"etcpve/cfs/format/section"
 )
 
-// ResourcesFile lists the resources of HA.
-const ResourcesFile = "ha/resources.cfg"
+// A SeparationEdit keeps a node that leaves its cluster from acting on that cluster's guests or backups.
+type SeparationEdit struct {
+	File   string
+	Apply  func(text string) (string, error)
+	Notice string // what has changed, and why
+	Remedy string // what the operator must do if the edit fails
+}
 
-// WithResourcesIgnored returns the content of ResourcesFile with every resource set to 'ignored'.
-func WithResourcesIgnored(text string) (string, error) {
+// SeparationEdits are made in local mode, and when a removed node continues alone.
+var SeparationEdits = []SeparationEdit{
+	{
+		File: "ha/resources.cfg", Apply: withResourcesIgnored,
+		Notice: "all HA resources are now 'ignored' on this node, because they may run in its former cluster",
+		Remedy: "HA on this node may start guests that run in its former cluster; set all resources to 'ignored' at once",
+	},
+	{
+		File: "jobs.cfg", Apply: withBackupJobsDisabled,
+		Notice: "the backup, pull and prune jobs in jobs.cfg" + jobsNotice, Remedy: jobsRemedy,
+	},
+	{
+		File: backupcron.File, Apply: func(text string) (string, error) { return backupcron.DisableAll(text), nil },
+		Notice: "the backup jobs in " + backupcron.File + jobsNotice, Remedy: jobsRemedy,
+	},
+}
+
+const (
+	jobsNotice = " are now disabled on this node, because they could delete the backups of its former cluster; enable those that use this node's own storages"
+	jobsRemedy = "jobs on this node may delete the backups of its former cluster; disable them at once"
+)
+
+func withResourcesIgnored(text string) (string, error) {
+	return setInSections(text, "state", "ignored")
+}
+
+// withBackupJobsDisabled does not ask whether a job's storage is shared: any directory may be a mounted share.
+func withBackupJobsDisabled(text string) (string, error) {
+	return setInSections(text, "enabled", "0", "realm-sync", "snapshot", "verify")
+}
+
+// setInSections sets a key in all sections but those of some types.
+func setInSections(text, key, value string, exceptTypes ...string) (string, error) {
 	d := section.ParseDocument(text, "")
 	for i := range d.Sections {
-		if err := d.SetIn(d.Sections[i], "state", "ignored"); err != nil {
+		if slices.Contains(exceptTypes, d.Sections[i].Type) {
+			continue
+		}
+		if err := d.SetIn(d.Sections[i], key, value); err != nil {
 			return text, err
 		}
 	}
 	return d.String(), nil
 }
 
-// IgnoreResources keeps HA on a node in local mode from starting the guests that run in its cluster.
-// The change lasts only if the node leaves the cluster, like any other of local mode.
-func (c *Cluster) IgnoreResources(ctx context.Context) error {
-	e, exists := c.config.Tree.Lookup(ResourcesFile)
-	if d, _, _ := c.config.Home.Definition(); !exists || len(d.Nodes) < 2 {
+// PrepareSeparation makes the SeparationEdits on a node in local mode.
+// They last only if the node leaves the cluster, like any other change of local mode.
+func (c *Cluster) PrepareSeparation(ctx context.Context) (failed error) {
+	if d, _, _ := c.config.Home.Definition(); len(d.Nodes) < 2 {
 		return nil
 	}
-	text, err := WithResourcesIgnored(string(e.Data))
-	if err != nil || text == string(e.Data) {
-		return err
+	for _, edit := range SeparationEdits {
+		e, exists := c.config.Tree.Lookup(edit.File)
+		if !exists {
+			continue
+		}
+		text, err := edit.Apply(string(e.Data))
+		if err == nil && text != string(e.Data) {
+			c.log.Warn("local mode: a file is changed", "path", edit.File, "reason", edit.Notice)
+			err = c.put(ctx, &command.Command{Path: edit.File, Data: []byte(text), Expect: e.Version})
+		}
+		if err != nil {
+			failed = errors.Join(failed, fmt.Errorf("%s: %w", edit.Remedy, err))
+		}
 	}
-	c.log.Warn("local mode: setting all HA resources to 'ignored', because they may run in the cluster", "path", ResourcesFile)
-	return c.put(ctx, &command.Command{Path: ResourcesFile, Data: []byte(text), Expect: e.Version})
+	return failed
 }

@@ -150,7 +150,7 @@ func (d *daemon) start(ctx context.Context, level *slog.LevelVar) (err error) {
 		}
 	}
 	if d.o.local {
-		d.ignoreResources(ctx)
+		d.prepareSeparation(ctx)
 	}
 	if d.o.witness {
 		return nil // it votes, and nobody reads here

@@ -51,12 +51,12 @@ func (d *daemon) settleLocal() error {
 	return nil
 }
 
-// ignoreResources runs before the agents see the tree. A failure does not stop local mode, which is for repairs.
-func (d *daemon) ignoreResources(ctx context.Context) {
+// prepareSeparation runs before the agents see the tree. A failure does not stop local mode, which is for repairs.
+func (d *daemon) prepareSeparation(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	if err := d.cluster.IgnoreResources(ctx); err != nil {
-		d.log.Error("HA on this node may start guests that run in the cluster: set all resources to 'ignored' at once", "err", err)
+	if err := d.cluster.PrepareSeparation(ctx); err != nil {
+		d.log.Error("local mode: this node may act on the guests or backups of its cluster", "err", err)
 	}
 }
 

@@ -88,7 +88,16 @@ func TestLocalModeIsLeftAsTheOperatorSays(t *testing.T) {
 }
 
 func TestHAResourcesAreIgnoredByANodeThatLeavesInLocalMode(t *testing.T) {
-	const file, started, ignored = "ha/resources.cfg", "vm: 100\n\tstate started\n", "vm: 100\n\tstate ignored\n"
+	checkEditOfLocalMode(t, "ha/resources.cfg", "vm: 100\n\tstate started\n", "vm: 100\n\tstate ignored\n")
+}
+
+func TestBackupJobsAreDisabledByANodeThatLeavesInLocalMode(t *testing.T) {
+	const job = "prune: thin\n\tschedule daily\n\tstorage local\n"
+	checkEditOfLocalMode(t, "jobs.cfg", job, job+"\tenabled 0\n")
+}
+
+// checkEditOfLocalMode expects local mode to edit a file, and that to last only if the node leaves its cluster.
+func checkEditOfLocalMode(t *testing.T, file, original, edited string) {
 	n := newNode(t)
 	expect := func(when, want string) {
 		t.Helper()
@@ -100,15 +109,15 @@ func TestHAResourcesAreIgnoredByANodeThatLeavesInLocalMode(t *testing.T) {
 	n.ask("updatecerts", "--silent", "--mount", n.dir, "--node", "n1")
 	n.ask("create", "lab", "--link0", loopback.Address(1).String())
 	n.ask("addnode", "n2", "--votes", "0", "--link0", loopback.Address(2).String())
-	n.write(file, started)
+	n.write(file, original)
 	n.restart("-l")
-	expect("in local mode", ignored)
+	expect("in local mode", edited)
 	n.restart()
-	expect("back in the cluster", started)
+	expect("back in the cluster", original)
 	n.restart("-l")
 	if err := os.Remove(n.path("corosync.conf")); err != nil {
 		t.Fatal(err)
 	}
 	n.restart()
-	expect("standalone", ignored)
+	expect("standalone", edited)
 }

@@ -312,7 +312,7 @@ func (d *daemon) settleAlone(out io.Writer, wasRemoved bool) error {
 	if !wasRemoved {
 		return complete(p)
 	}
-	failed := p.ignoreResources(out)
+	failed := p.prepareSeparation(out)
 	fmt.Fprint(out, sharedStorageWarning)
 	if err := p.replaceKeys(d); err != nil {
 		return errors.Join(failed, fmt.Errorf("this node is separate now, but may still have the keys of its former cluster; see \"Replacing the keys\" in pvecm(1): %w", err))

@@ -16,7 +16,7 @@ import (
 	"etcpve/cfs/layout/draft"
 )
 
-const sharedStorageWarning = `warning: this node still has the storages and jobs of its former cluster. Two clusters
+const sharedStorageWarning = `warning: this node still has the storages of its former cluster. Two clusters
 on one shared storage can delete each other's disks and backups: see pvecm(1).
 `
 
@@ -36,18 +36,22 @@ func (p mountedTree) checkRemovable(r cluster.Report, node string) error {
 		node, strings.Join(slices.Sorted(maps.Keys(services)), ", "))
 }
 
-// ignoreResources keeps HA on a node that has left its cluster from starting the guests that run in that cluster.
-func (p mountedTree) ignoreResources(out io.Writer) error {
-	const file = cluster.ResourcesFile
-	if text, err := os.ReadFile(p.path(file)); errors.Is(err, fs.ErrNotExist) || err == nil && len(text) == 0 {
-		return nil
+// prepareSeparation keeps a node that has left its cluster from starting that cluster's guests and pruning its backups.
+func (p mountedTree) prepareSeparation(out io.Writer) (failed error) {
+	for _, edit := range cluster.SeparationEdits {
+		hasChanged := false
+		err := draft.Edit(context.Background(), p.path(edit.File), 0o640, func(old string) (string, error) {
+			text, err := edit.Apply(old)
+			hasChanged = text != old
+			return text, err
+		})
+		if err != nil {
+			failed = errors.Join(failed, fmt.Errorf("%s: %s: %w", edit.Remedy, edit.File, err))
+		} else if hasChanged {
+			fmt.Fprintln(out, edit.Notice)
+		}
 	}
-	err := draft.Edit(context.Background(), p.path(file), 0o640, cluster.WithResourcesIgnored)
-	if err != nil {
-		return fmt.Errorf("HA on this node may start guests that run in its former cluster; set all resources to 'ignored' at once: %s: %w", file, err)
-	}
-	fmt.Fprintln(out, "all HA resources are now 'ignored' on this node, because they may run in its former cluster")
-	return nil
+	return failed
 }
 
 // replaceKeys gives a node that has left its cluster another key for tickets and another CA, so that

@@ -32,6 +32,10 @@ func storageJobs(c storage.Catalog, taskType string, keys []string) jobs.Kind {
 	kind := jobs.Kind{Shared: true, Deletes: taskType == pruneTask, Watched: []string{storage.File}}
 	kind.Remarks = func(all []jobs.Job) ([]reconcile.Line, error) { return warnOfOtherNodes(c.Tree, all) }
 	kind.Request = func(j jobs.Job) (*task.Request, error) {
+		// The run would stay due, and start the moment that a removed node continues alone.
+		if m, _ := view.Dir(c.Tree).Members(); kind.Deletes && m.Cluster && !m.Quorate { // a plain directory has no members
+			return nil, nil
+		}
 		all, _, err := storage.ReadConfigs(c.Tree)
 		if err != nil {
 			return nil, err

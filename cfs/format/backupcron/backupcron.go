@@ -226,6 +226,18 @@ func Edit(text string, edit func(Job) (keep bool)) string {
 	return strings.Join(lines, "")
 }
 
+// DisableAll disables each line of File that runs vzdump, including those that only cron can run.
+func DisableAll(text string) string {
+	lines := strings.Split(text, "\n")
+	for i, line := range lines {
+		m := cronLine.FindStringSubmatch(line)
+		if m != nil && path.Base(m[3]) == "vzdump" && !strings.Contains(m[1], "#") {
+			lines[i] = strings.TrimSuffix(m[1], m[3]) + "#" + m[3] + m[4]
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
 // String is the job as a line of File.
 func (j Job) String() string {
 	words := append([]string{j.prefix}, schema.SplitList(strings.Join(j.Values["vmid"], ","))...)
