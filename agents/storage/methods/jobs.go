@@ -27,10 +27,11 @@ func VerifyJobs(c storage.Catalog) jobs.Kind {
 func PruneJobs(c storage.Catalog) jobs.Kind { return storageJobs(c, pruneTask, []string{keyKeep}) }
 
 // storageJobs returns a kind of job that passes some of its keys to a task. One node runs it: the one
-// that the job names, or else the first online node that has the job's storages.
+// that the job names, or else the first online node that has the job's storages. If each node has its
+// own backups in the source, each runs the job, unless that deletes backups.
 func storageJobs(c storage.Catalog, taskType string, keys []string) jobs.Kind {
 	kind := jobs.Kind{Shared: true, Deletes: taskType == pruneTask, Watched: []string{storage.File}}
-	kind.Remarks = func(all []jobs.Job) ([]reconcile.Line, error) { return warnOfOtherNodes(c.Tree, all) }
+	kind.Remarks = func(all []jobs.Job) ([]reconcile.Line, error) { return warnOfOtherNodes(c.Tree, all, kind.Deletes) }
 	kind.Request = func(j jobs.Job) (*task.Request, error) {
 		// The run would stay due, and start the moment that a removed node continues alone.
 		if m, _ := view.Dir(c.Tree).Members(); kind.Deletes && m.Cluster && !m.Quorate { // a plain directory has no members
@@ -40,15 +41,12 @@ func storageJobs(c storage.Catalog, taskType string, keys []string) jobs.Kind {
 		if err != nil {
 			return nil, err
 		}
-		may := func(node string) bool {
-			for _, s := range all {
-				if (s.ID == j.Get("storage") || s.ID == j.Get(keyFrom)) && !s.OnNode(node) {
-					return false
-				}
-			}
-			return j.Get("node") == "" || j.Get("node") == node
+		may := func(node string) bool { return mayRun(j, all, node) }
+		runsHere := may(c.Node)
+		if kind.Deletes || localSource(j, all) == nil {
+			runsHere, err = reconcile.IsFirstNode(view.Dir(c.Tree), c.Node, may)
 		}
-		if mine, err := reconcile.IsFirstNode(view.Dir(c.Tree), c.Node, may); err != nil || !mine {
+		if err != nil || !runsHere {
 			return nil, err
 		}
 		return new(storageTask(taskType, user.Root, j.Get, keys)), nil
@@ -56,25 +54,50 @@ func storageJobs(c storage.Catalog, taskType string, keys []string) jobs.Kind {
 	return kind
 }
 
-// warnOfOtherNodes warns of jobs that name no node although several nodes have their own backups in the storage.
-func warnOfOtherNodes(tree string, all []jobs.Job) (lines []reconcile.Line, err error) {
+// mayRun reports whether a node has the storages of a job, and the job names no other node.
+func mayRun(j jobs.Job, storages []*storage.Config, node string) bool {
+	for _, s := range storages {
+		isUsed := s.ID == j.Get("storage") || s.ID == j.Get(keyFrom)
+		if isUsed && !s.OnNode(node) {
+			return false
+		}
+	}
+	return cmp.Or(j.Get("node"), node) == node
+}
+
+// localSource returns the storage whose backups a job works on, or nil if that is shared.
+func localSource(j jobs.Job, storages []*storage.Config) *storage.Config {
+	for _, s := range storages {
+		if s.ID == cmp.Or(j.Get(keyFrom), j.Get("storage")) && !s.Shared() {
+			return s
+		}
+	}
+	return nil
+}
+
+// warnOfOtherNodes warns of jobs that name no node, and yet leave out the backups of some nodes.
+func warnOfOtherNodes(tree string, all []jobs.Job, runOnOneNode bool) (lines []reconcile.Line, err error) {
 	if len(all) == 0 {
 		return nil, nil
 	}
 	storages, _, err := storage.ReadConfigs(tree)
 	cluster, _ := view.Dir(tree).Members() // a plain directory has none
 	for _, j := range all {
-		for _, s := range storages {
-			if s.ID != cmp.Or(j.Get(keyFrom), j.Get("storage")) || s.Shared() || j.Get("node") != "" || !j.Enabled() {
-				continue
-			}
-			nodes := slices.DeleteFunc(slices.Sorted(maps.Keys(cluster.Nodes)), func(node string) bool { return !s.OnNode(node) })
-			if len(nodes) > 1 {
-				lines = append(lines, reconcile.Line{Key: "warning", Value: fmt.Sprintf(
-					"job %s covers the backups of only one node, because storage '%s' is not shared: add a job with 'node' for each of %s",
-					j.ID, s.ID, strings.Join(nodes, ", "))})
-			}
+		s := localSource(j, storages)
+		if s == nil || j.Get("node") != "" || !j.Enabled() {
+			continue
 		}
+		nodes := slices.DeleteFunc(slices.Sorted(maps.Keys(cluster.Nodes)), func(node string) bool { return !s.OnNode(node) })
+		var problem string
+		switch {
+		case runOnOneNode && len(nodes) > 1:
+			problem = fmt.Sprintf("covers the backups of only one node, because storage '%s' is not shared: add a job with 'node' for", s.ID)
+		case slices.ContainsFunc(nodes, func(node string) bool { return !mayRun(j, storages, node) }):
+			problem = fmt.Sprintf("leaves out the backups of nodes that lack storage '%s': make it available on", j.Get("storage"))
+		default:
+			continue
+		}
+		lines = append(lines, reconcile.Line{Key: "warning", Value: fmt.Sprintf("job %s %s each of %s", j.ID, problem, strings.Join(nodes, ", "))})
 	}
 	return lines, err
 }

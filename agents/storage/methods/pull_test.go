@@ -1,6 +1,7 @@
 package methods
 
 import (
+	"slices"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,13 +12,13 @@ import (
 	"etcpve/agents/storage/datastore"
 )
 
-// fourNodes returns the tree of a cluster with a datastore that is not shared, and a backup server.
+// fourNodes returns the tree of a cluster with two datastores that are not shared, and a backup server.
 func fourNodes(t *testing.T) string {
 	tree := t.TempDir()
 	for name, text := range map[string]string{
 		".members": `{"nodename":"n2","version":1,"cluster":{"name":"c","version":1,"nodes":4,"quorate":1},"nodelist":{` +
 			`"n1":{"id":1,"online":1,"ip":"192.0.2.1"},"n2":{"id":2,"online":1,"ip":"192.0.2.2"},"n3":{"id":3,"online":1,"ip":"192.0.2.3"},"n4":{"id":4,"online":0}}}`,
-		storage.File: "datastore: usb\n\tpath /mnt/usb\n\tnodes n2,n3,n4\n\npbs: away\n\tserver 192.0.2.9\n\tdatastore d\n",
+		storage.File: "datastore: usb\n\tpath /mnt/usb\n\tnodes n2,n3,n4\n\ndatastore: tray\n\tpath /mnt/tray\n\tnodes n3\n\npbs: away\n\tserver 192.0.2.9\n\tdatastore d\n",
 	} {
 		if err := os.WriteFile(filepath.Join(tree, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -26,19 +27,33 @@ func fourNodes(t *testing.T) string {
 	return tree
 }
 
-func TestAJobThatLeavesOutOtherNodesBackupsHasAWarning(t *testing.T) {
-	kind := PullJobs(storage.Catalog{Tree: fourNodes(t), Node: "n2"})
+func TestAJobCoversTheBackupsOfAllNodesOrHasAWarning(t *testing.T) {
+	tree := fourNodes(t)
 	for _, c := range []struct {
+		kind     func(storage.Catalog) jobs.Kind
 		values   map[string][]string
+		nodes    string
 		warnings int
 	}{
-		{map[string][]string{"storage": {"usb"}}, 1},
-		{map[string][]string{"storage": {"away"}, "from": {"usb"}}, 1},
-		{map[string][]string{"storage": {"usb"}, "from": {"away"}}, 0},
-		{map[string][]string{"storage": {"usb"}, "node": {"n3"}}, 0},
-		{map[string][]string{"storage": {"usb"}, "enabled": {"0"}}, 0},
+		{VerifyJobs, map[string][]string{"storage": {"usb"}}, "n2 n3", 0},
+		{VerifyJobs, map[string][]string{"storage": {"usb"}, "node": {"n3"}}, "n3", 0},
+		{PullJobs, map[string][]string{"storage": {"away"}, "from": {"usb"}}, "n2 n3", 0},
+		{PullJobs, map[string][]string{"storage": {"usb"}, "from": {"away"}}, "n2", 0},
+		{PullJobs, map[string][]string{"storage": {"tray"}, "from": {"usb"}}, "n3", 1},
+		{PruneJobs, map[string][]string{"storage": {"away"}}, "n1", 0},
+		{PruneJobs, map[string][]string{"storage": {"usb"}}, "n2", 1},
+		{PruneJobs, map[string][]string{"storage": {"usb"}, "node": {"n3"}}, "n3", 0},
+		{PruneJobs, map[string][]string{"storage": {"usb"}, "enabled": {"0"}}, "n2", 0},
 	} {
-		lines, err := kind.Remarks([]jobs.Job{{ID: "a", Values: c.values}})
+		job := jobs.Job{ID: "a", Values: c.values}
+		nodes := slices.DeleteFunc([]string{"n1", "n2", "n3"}, func(node string) bool {
+			r, err := c.kind(storage.Catalog{Tree: tree, Node: node}).Request(job)
+			return r == nil || err != nil
+		})
+		if got := strings.Join(nodes, " "); got != c.nodes {
+			t.Errorf("%v: got tasks on %q, want %q", c.values, got, c.nodes)
+		}
+		lines, err := c.kind(storage.Catalog{Tree: tree, Node: "n2"}).Remarks([]jobs.Job{job})
 		if err != nil || len(lines) != c.warnings || len(lines) > 0 && !strings.HasSuffix(lines[0].Value, "each of n2, n3, n4") {
 			t.Errorf("%v: got %v and %v, want %d warnings that name the storage's nodes", c.values, lines, err, c.warnings)
 		}
