@@ -150,7 +150,7 @@ func TestASeriesIsNotContinuedWhileItHasAnotherGuest(t *testing.T) {
 	check := func(want string) {
 		t.Helper()
 		owner, err := series.Continue(t.Context(), s.Tree, 100, name)
-		if g, _ := series.Present(s.Tree, 100); err != nil || owner != want || g.Owns(name) != (want == "") {
+		if g, _ := series.Present(s.Tree, 100); err != nil || owner != want || g.Owns(name, 0) != (want == "") {
 			t.Errorf("got the owner %q, the series %s and %v, want %q for %s", owner, g.Series, err, want, name)
 		}
 	}

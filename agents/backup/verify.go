@@ -183,7 +183,7 @@ func (t Tried) lines(tree, node string, all []layout.Guest) (lines []reconcile.L
 		if g.Node != node || statefile.Load(t.file(g.VMID), outcomeFormat, &o) != nil {
 			continue // it was never tried
 		}
-		if present, err := series.Present(tree, g.VMID); err == nil && !present.Owns(o.Series) {
+		if present, err := series.Present(tree, g.VMID); err == nil && !present.Owns(o.Series, o.Time.Unix()) {
 			continue
 		}
 		lines = append(lines, reconcile.Line{Key: fmt.Sprintf("tried %d", g.VMID), Value: o.String()})

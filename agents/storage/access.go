@@ -78,21 +78,22 @@ func (at Located) ForAccess(can Can) Volume {
 
 // isOfFormerGuest reports whether a backup is not of the guest that has its VMID now, or may not be.
 func (at Located) isOfFormerGuest() bool {
-	name, e1 := at.Series(context.Background()) // a listing has its own timeout
+	i, e1 := at.ListedBackup(context.Background()) // a listing has its own timeout
 	present, e2 := series.Present(at.catalog.Tree, at.Volume.VMID)
-	return e1 != nil || e2 != nil || !present.Owns(name)
+	isForeign := i.Name != "" && !present.Owns(i.Series, i.Created)
+	return e1 != nil || e2 != nil || isForeign
 }
 
-// Series returns the series of a backup, "" if it has none or does not exist.
-func (at Located) Series(ctx context.Context) (string, error) {
+// ListedBackup returns a backup as its storage lists it. It is zero if the backup does not exist.
+func (at Located) ListedBackup(ctx context.Context) (Info, error) {
 	if at.Listed != nil {
-		return at.Listed.Series, nil
+		return *at.Listed, nil
 	}
 	all, err := at.catalog.List(ctx, at.ID.Storage, Backup, at.Volume.VMID)
 	if i := slices.IndexFunc(all, func(i Info) bool { return i.Name == at.Volume.Name }); i >= 0 {
-		return all[i].Series, err
+		return all[i], err
 	}
-	return "", err
+	return Info{}, err
 }
 
 // Usable refuses callers who may not use a volume.

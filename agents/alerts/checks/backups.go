@@ -119,13 +119,13 @@ func (c *backupCheck) newestBackups(ctx context.Context, s *Snapshot, id string)
 	newest := map[uint32]time.Time{}
 	guests := map[uint32]series.Guest{}
 	for _, v := range volumes {
-		if _, known := guests[v.VMID]; !known && v.Series != "" {
+		if _, known := guests[v.VMID]; !known && v.VMID != 0 {
 			if guests[v.VMID], err = series.Present(c.Tree, v.VMID); err != nil {
 				return nil, err
 			}
 		}
 		made := time.Unix(v.Created, 0)
-		counts := v.Verified != datastore.Failed && guests[v.VMID].Owns(v.Series) && made.Sub(s.Now) < maxClockError
+		counts := v.Verified != datastore.Failed && guests[v.VMID].Owns(v.Series, v.Created) && made.Sub(s.Now) < maxClockError
 		if counts && made.After(newest[v.VMID]) {
 			newest[v.VMID] = made
 		}

@@ -61,6 +61,7 @@ type Wish struct {
 	Files    string            // as in Tracked
 
 	Detached []string // the disks that an update of the record lists as unused
+	IsNew    bool     // the guest is yet to be created, so its series of backups begins
 }
 
 // String is the action as it is printed and logged.
@@ -211,7 +212,7 @@ func (a *Allocator) Plan(w Wanted, t Tracked) []Wish {
 	if w.forecast {
 		return planAll(c, t)
 	}
-	step := Wish{Kind: c.Kind, VMID: c.VMID, Files: t.Files}
+	step := Wish{Kind: c.Kind, VMID: c.VMID, Files: t.Files, IsNew: tracker.IsNew(c, t.Record)}
 	requests, growth := tracker.Requests(c), tracker.Growth(c, t.Record)
 	switch {
 	case tracker.Outdated(c, t.Record, t.Offline):
@@ -236,6 +237,11 @@ func (a *Allocator) Plan(w Wanted, t Tracked) []Wish {
 // Apply waits until the task has ended, and records why it has failed.
 func (a *Allocator) Apply(ctx context.Context, _ string, action Wish) error {
 	t := a.tracker(action.Kind)
+	if action.IsNew {
+		if err := t.BeginSeries(ctx, action.VMID); err != nil {
+			return fmt.Errorf("guest %d: %w", action.VMID, err)
+		}
+	}
 	if action.Requests == nil {
 		if err := t.Update(ctx, action.VMID); err != nil {
 			return fmt.Errorf("guest %d: %w", action.VMID, err)

@@ -20,7 +20,9 @@ import (
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/storage"
+	"etcpve/agents/storage/series"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/inventoryfile"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
 )
@@ -47,6 +49,33 @@ func Requests(c *guest.Config) map[string]string {
 		}
 	}
 	return all
+}
+
+// IsNew reports whether a file describes a guest that is yet to be created: it asks for volumes or a system,
+// and neither it nor the record names a volume. A guest that was taken over or upgraded has its volumes.
+func IsNew(c *guest.Config, r inventory.Record) bool {
+	for key := range r.Identity {
+		if key != inventoryfile.IDKey { // which a transaction gives in advance
+			return false
+		}
+	}
+	asksForVolumes := c.Main.SourceKey(c.Kind) != "" || len(job.VolumeRequests(c.Kind, c.Main)) > 0
+	hasVolumes := slices.ContainsFunc(inventory.Mentions(c), func(m inventory.Mention) bool { return inventory.NamedAfter(m.Volume) != 0 })
+	return asksForVolumes && !hasVolumes && len(r.Volumes) == 0 && r.Backups.Continues == ""
+}
+
+// BeginSeries starts the series of backups of a guest, if that is still new.
+func (t Tracker) BeginSeries(ctx context.Context, vmid uint32) error {
+	return t.Files.WithLock(ctx, vmid, func(held conf.Files) error {
+		c, err := held.Load(ctx, vmid)
+		if err != nil {
+			return job.Gone(err)
+		}
+		if r, err := inventory.Load(held.Tree, vmid); err != nil || !IsNew(c, r) {
+			return err
+		}
+		return series.Begin(ctx, held.Tree, vmid)
+	})
 }
 
 // Offline returns the recorded volumes that have existed and whose storage this node does not have

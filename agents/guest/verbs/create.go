@@ -10,7 +10,9 @@ import (
 	"etcpve/agents/guest/edit"
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
+	"etcpve/agents/kit/inventory"
 	"etcpve/agents/storage"
+	"etcpve/agents/storage/series"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/trash"
 	"etcpve/cfs/layout"
@@ -75,11 +77,17 @@ func (j Work) Create(ctx context.Context) error {
 	return errors.Join(j.convertNewDisks(ctx), j.JoinAndStart(ctx))
 }
 
-// Reserve creates an empty configuration that is locked for the task.
+// Reserve creates an empty configuration that is locked for the task, and starts the guest's series of backups.
 func (j Work) Reserve(ctx context.Context, vmid uint32, lock string) error {
 	c := guest.New(j.Kind, vmid)
 	c.Main.Set("lock", lock)
-	return j.Files.Create(ctx, c)
+	if err := j.Files.Create(ctx, c); err != nil {
+		return err
+	}
+	if err := j.Patiently(ctx, func() error { return series.Begin(ctx, j.Tree, vmid) }); err != nil {
+		j.Log.Warnf("old backups with the VMID %d may count as those of the new guest: %s", vmid, err)
+	}
+	return nil
 }
 
 // With adds to the settings of a new guest what others have said of it while it was made.
@@ -117,7 +125,10 @@ func (j Work) UndoNew(ctx context.Context, vmid uint32, lock string) error {
 	if err != nil {
 		return err
 	}
-	return j.Discard(ctx)
+	if c != nil { // or a file that is later copied to the VMID would pass for a new guest
+		err = j.Patiently(ctx, func() error { return inventory.Forget(ctx, j.Tree, vmid) })
+	}
+	return errors.Join(err, j.Discard(ctx))
 }
 
 // removingKey is where a task notes that it deletes its incomplete guest. A crash can then leave a

@@ -179,19 +179,26 @@ func isAnotherDisk(volume, archived string, contained []guest.Volume, present ma
 // continueSeries makes the backups of a guest that is restored to its own VMID those of the new guest.
 func (j Work) continueSeries(ctx context.Context) error {
 	backup := cmp.Or(j.Text("ostemplate"), j.Text("archive"))
-	if a, _ := storage.ParseArchive(backup, host.Location()); a.VMID != j.VMID { // 0 if the name does not tell
+	a, _ := storage.ParseArchive(backup, host.Location())
+	if a.VMID == 0 && !j.Replaces() { // the name does not tell, so it may be the guest's own
+		return series.Adopt(ctx, j.Tree, j.VMID, 0)
+	}
+	if a.VMID != j.VMID {
 		return nil
 	}
 	name := ""
 	if filepath.IsAbs(backup) {
 		name = series.OfArchive(backup)
 	} else if at, err := j.Catalog.Locate(backup); err == nil && at.Volume.Content == storage.Backup {
-		if name, err = at.Series(ctx); err != nil {
+		listed, err := at.ListedBackup(ctx)
+		if err != nil {
 			j.Log.Warnf("the guest's earlier backups will count as those of another guest: %s", err)
+			return nil
 		}
+		name = listed.Series
 	}
 	if name == "" {
-		return nil
+		return series.Adopt(ctx, j.Tree, j.VMID, a.Created.Unix())
 	}
 	owner, err := series.Continue(ctx, j.Tree, j.VMID, name)
 	if owner != "" {

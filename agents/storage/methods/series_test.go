@@ -79,6 +79,21 @@ func TestRightsOnAVMIDDoNotReachTheBackupsOfAFormerGuest(t *testing.T) {
 	s.Want([][3]string{{"GET " + former, "", `{"format":"pbs-vm"`}})
 }
 
+func TestRightsOnANewGuestDoNotReachOlderBackupsWithoutASeries(t *testing.T) {
+	tree, s := serve(t)
+	store, _ := addDatastore(t, tree)
+	tree.Put("user.cfg", tree.Read("user.cfg")+"acl:1:/storage/two:ann@pve:PVEDatastoreUser:\n")
+	tree.Put("nodes/n1/qemu-server/100.conf", "name: web\n")
+	b, err := deposit.Create(t.Context(), store, deposit.Snapshot{Type: "vm", ID: "100", Time: time.Unix(1, 0)}, nil)
+	tree.Must(err)
+	tree.Must(errors.Join(b.Blob(t.Context(), "qemu-server.conf", []byte("name: old\n")), b.Finish(t.Context(), "")))
+	const list = "GET /nodes/n1/storage/two/content"
+	const show = list + "/two:backup%2Fvm%2F100%2F1970-01-01T00:00:01Z"
+	s.Want([][3]string{{show, "", `{"format":"pbs-vm"`}})
+	tree.Must(series.Begin(t.Context(), tree.Dir, 100))
+	s.Want([][3]string{{show, `{"format":"pbs-vm"`, `null,`}, {list, `[{"content":"backup"`, `[]}`}})
+}
+
 func TestALostChunkMarksEveryBackupThatNeedsIt(t *testing.T) {
 	for call, want := range map[string]string{"check?volume=backup/vm/100/1970-01-01T00:00:02Z": "1 of 1 backups are damaged", "collect": "WARNINGS"} {
 		tree, s := serve(t)

@@ -35,12 +35,15 @@ func Marks(backups []storage.Candidate, keep storage.Retention, kind string, vmi
 		decided = append(decided, b)
 	}
 	slices.SortStableFunc(decided, func(a, b storage.Candidate) int { return cmp.Compare(b.Created, a.Created) })
-	groups, later := map[string][]*storage.Candidate{}, map[string]string{}
+	groups, later := map[string][]*storage.Candidate{}, map[string][]string{}
 	for i := range decided {
 		b := &decided[i]
 		guest := fmt.Sprint(b.Type, b.VMID)
-		b.Series = cmp.Or(b.Series, later[guest]) // a backup from before there were series joins the next one
-		later[guest] = b.Series
+		if b.Series == "" {
+			b.Series = seriesToJoin(later[guest], b.Created)
+		} else {
+			later[guest] = slices.Compact(append(later[guest], b.Series))
+		}
 		if b.Mark == "" {
 			groups[guest+" "+b.Series] = append(groups[guest+" "+b.Series], b)
 		}
@@ -50,6 +53,17 @@ func Marks(backups []storage.Candidate, keep storage.Retention, kind string, vmi
 	}
 	slices.SortFunc(decided, func(a, b storage.Candidate) int { return cmp.Compare(a.ID, b.ID) })
 	return decided
+}
+
+// seriesToJoin returns the series with which a backup without one is pruned: the next whose guest
+// may have existed at its time. The later series are listed newest first.
+func seriesToJoin(later []string, created int64) string {
+	for _, name := range slices.Backward(later) {
+		if series.Start(name) <= created {
+			return name
+		}
+	}
+	return ""
 }
 
 // MarksIn is Marks with what a cluster knows: backups that are dated in the future or have failed a
@@ -67,7 +81,10 @@ func MarksIn(tree string, backups []storage.Candidate, keep storage.Retention, k
 			guests[b.VMID] = g
 		}
 		b.Damaged = b.Damaged || IsInFuture(b.Created) || slices.Contains(guests[b.VMID].Unbootable, b.Created)
-		if !guests[b.VMID].Owns(b.Series) {
+		if g := guests[b.VMID]; series.Start(g.Series) > 0 && g.Owns(b.Series, b.Created) {
+			b.Series = g.Series // or one without a series would displace those of a former guest
+		}
+		if !guests[b.VMID].Owns(b.Series, b.Created) {
 			unbootable, err := ofFormerGuests()
 			if err != nil {
 				return nil, err
@@ -77,7 +94,7 @@ func MarksIn(tree string, backups []storage.Candidate, keep storage.Retention, k
 	}
 	present := guests[vmid]
 	return slices.DeleteFunc(Marks(backups, keep, kind, vmid, host.Location()), func(b storage.Candidate) bool {
-		return present.Exists && !present.Owns(b.Series)
+		return present.Exists && !present.Owns(b.Series, b.Created)
 	}), nil
 }
 
@@ -93,7 +110,7 @@ func ServerCanDecide(ctx context.Context, c storage.Catalog, id string, vmid uin
 	}
 	for _, i := range all {
 		present, err := series.Present(c.Tree, i.VMID)
-		if err != nil || !present.Owns(i.Series) || IsInFuture(i.Created) || slices.Contains(present.Unbootable, i.Created) {
+		if err != nil || !present.Owns(i.Series, i.Created) || IsInFuture(i.Created) || slices.Contains(present.Unbootable, i.Created) {
 			return false, err
 		}
 	}
@@ -119,7 +136,7 @@ func MayProtect(ctx context.Context, c storage.Catalog, id string, vmid uint32, 
 	if i := slices.IndexFunc(all, func(i storage.Info) bool { return i.Name == name }); i >= 0 {
 		guest.Series = cmp.Or(all[i].Series, guest.Series)
 	}
-	others := slices.DeleteFunc(all, func(i storage.Info) bool { return !i.Protected || i.Name == name || !guest.Owns(i.Series) })
+	others := slices.DeleteFunc(all, func(i storage.Info) bool { return !i.Protected || i.Name == name || !guest.Owns(i.Series, i.Created) })
 	if err == nil && len(others) >= limit {
 		err = fmt.Errorf("the number of protected backups per guest is limited to %d on storage '%s'", limit, id)
 	}

@@ -69,3 +69,14 @@ func TestABackupWithoutASeriesJoinsTheNextOne(t *testing.T) {
 		t.Errorf("got %v, want %s", got, want)
 	}
 }
+
+func TestABackupWithoutASeriesJoinsNoGuestThatWasCreatedLater(t *testing.T) {
+	const sinceThe11th = "0000000001" + "00659f2f80" + "0123456789ab"
+	var backups []storage.Candidate
+	for day, series := range []string{"", "", sinceThe11th} {
+		backups = append(backups, storage.Candidate{ID: fmt.Sprintf("s:backup/vzdump-qemu-500-2024_01_1%d-00_00_00.vma", day), VMID: 500, Series: series})
+	}
+	if got := Marks(backups, storage.Retention{"keep-last": 1}, "", 0, time.UTC); got[0].Mark != storage.Keep || got[1].Mark != storage.Remove {
+		t.Errorf("got %+v, want the backup of the 10th kept, and that of the 11th removed", got)
+	}
+}

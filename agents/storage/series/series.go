@@ -3,6 +3,9 @@
 // The backups of one guest are a series, whose name derives from the guest's identity. An archive has
 // that name in a hidden file beside it. A snapshot has it in the name of a file, which any backup
 // server lists. Backups by Proxmox VE and by older releases have the series "".
+//
+// The series of a guest that is known to be new has the time of its creation in its name instead. That
+// tells which backups without a series cannot be the guest's.
 package series
 
 import (
@@ -15,6 +18,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/storage/datastore/manifest"
@@ -31,8 +35,30 @@ type Guest struct {
 	Unbootable []int64 // the times of its backups that have failed a boot test, or have a disk that had shrunk
 }
 
-// Owns reports whether a backup of a series counts as the guest's. One without a series always does.
-func (g Guest) Owns(series string) bool { return series == "" || series == g.Series }
+// Owns reports whether the backup of a series and a time counts as the guest's. One without a series
+// does, unless it is known to be older than the guest.
+func (g Guest) Owns(series string, created int64) bool {
+	if series == "" {
+		return created >= Start(g.Series)
+	}
+	return series == g.Series
+}
+
+// datedName is the form of a series with a known start: a marker that ends in the number of the form,
+// seconds since 1970, and a random part. Like any series it is 32 hex digits, which older releases require.
+const datedName = "0000000001%010x%12s"
+
+func beginningNow() string {
+	return fmt.Sprintf(datedName, time.Now().Unix(), ofIdentity(inventoryfile.NewID())[:12])
+}
+
+// Start returns when the guest of a series was created, in seconds since 1970, or 0 if that is unknown.
+func Start(series string) (created int64) {
+	if _, err := fmt.Sscanf(series, datedName, &created, new(string)); err != nil {
+		return 0
+	}
+	return created
+}
 
 // Present returns the guest that has a VMID now.
 func Present(tree string, vmid uint32) (Guest, error) {
@@ -68,6 +94,23 @@ func ForNewBackup(ctx context.Context, tree string, vmid uint32) (string, error)
 	return g.Series, err
 }
 
+// Begin starts the series of a guest that has just been created, so that no earlier backup counts as its own.
+func Begin(ctx context.Context, tree string, vmid uint32) error {
+	return assign(ctx, tree, vmid, beginningNow())
+}
+
+// Adopt gives the backups without a series to a guest that was restored from the one of a time.
+func Adopt(ctx context.Context, tree string, vmid uint32, created int64) error {
+	if g, err := Present(tree, vmid); err != nil || g.Owns("", created) {
+		return err
+	}
+	return assign(ctx, tree, vmid, ofIdentity(inventoryfile.NewID()))
+}
+
+func assign(ctx context.Context, tree string, vmid uint32, series string) error {
+	return inventory.Update(ctx, tree, vmid, func(r *inventory.Record) { r.Backups.Continues = series })
+}
+
 // Continue makes a series that of a guest which was restored from one of its backups. If the series still
 // has another guest, that is described in owner, and the restored guest starts a new one.
 func Continue(ctx context.Context, tree string, vmid uint32, series string) (owner string, err error) {
@@ -78,9 +121,9 @@ func Continue(ctx context.Context, tree string, vmid uint32, series string) (own
 		owner = fmt.Sprintf("a guest that may still exist (%s)", err)
 	}
 	if owner != "" {
-		series = ofIdentity(inventoryfile.NewID()) // not its own, which is that of any guest that it has replaced
+		series = beginningNow() // not its own, which is that of any guest that it has replaced
 	}
-	return owner, inventory.Update(ctx, tree, vmid, func(r *inventory.Record) { r.Backups.Continues = series })
+	return owner, assign(ctx, tree, vmid, series)
 }
 
 // otherOwner describes the guest of a series if that has another VMID or is in the trash, and else returns "".
