@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"etcpve/agents/guest/baseline"
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/replica"
 	"etcpve/agents/kit/host"
@@ -223,7 +224,7 @@ func (f Files) Create(ctx context.Context, c *guest.Config) error {
 func (f Files) ForgetVolumes(ctx context.Context, vmid uint32) error {
 	return f.WithLock(ctx, vmid, func(Files) error {
 		return f.Patiently(ctx, func() error {
-			return errors.Join(inventory.Forget(ctx, f.Tree, vmid), replica.Forget(f.Tree, vmid), replica.ForgetPair(f.Tree, vmid))
+			return errors.Join(inventory.Forget(ctx, f.Tree, vmid), baseline.Forget(f.Tree, vmid), replica.Forget(f.Tree, vmid), replica.ForgetPair(f.Tree, vmid))
 		})
 	})
 }

@@ -18,7 +18,7 @@ type Backup struct {
 	Workers  int           // reads of a disk that may be under way at once
 	Entries  int           // of directories, that may be in memory while a container goes into a datastore; 0 for any number
 
-	// Suspect is told why the backup may lack data that earlier ones have. It must not be nil for a VM.
+	// Suspect is told why the backup may lack data that earlier ones have. It must not be nil.
 	Suspect func(reason string)
 
 	// Hook runs the script of the backup for a phase. It is nil without a script.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"etcpve/agents/guest/baseline"
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
@@ -16,7 +17,7 @@ import (
 )
 
 // Rescan notes the sizes that volumes have, and lists as unused what belongs to
-// guests and is named nowhere.
+// guests and is named nowhere. Backups then accept the volumes as they are.
 func (j Work) Rescan(ctx context.Context) error {
 	c, err := j.Load(ctx, j.VMID)
 	if err != nil {
@@ -58,7 +59,7 @@ func (j Work) Rescan(ctx context.Context) error {
 	if err := j.Edit(ctx, j.VMID, change); err != nil {
 		return err
 	}
-	return j.acceptFile(ctx)
+	return errors.Join(j.acceptFile(ctx), baseline.Forget(j.Tree, j.VMID))
 }
 
 // acceptFile makes the guest's record agree with the sizes, and the unprivileged setting, in its file.

@@ -55,6 +55,7 @@ func (w *work) fromCopy(ctx context.Context) error {
 	if stage.Mounts, err = w.liveMounts(ctx, r.Section()); err != nil {
 		return err
 	}
+	w.checkEmptied(ctx, stage)
 	began := time.Now().Add(-time.Second) // the kernel's clock for files lags a little
 	w.flushVolumes(ctx, stage)
 	w.Log.Printf("starting first sync to %s", dir)
@@ -91,7 +92,7 @@ func (w *work) fromCopy(ctx context.Context) error {
 	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, notes.Bytes(), 0o600)); err != nil {
 		return err
 	}
-	return w.files(ctx, []hold.Mount{{Key: "copy", Source: dir, Directory: true, Options: []string{"ro"}}})
+	return w.form.files(ctx, w.stage([]hold.Mount{{Key: "copy", Source: dir, Directory: true, Options: []string{"ro"}}}))
 }
 
 // flushVolumes writes a running container's dirty pages back. The next write to each through mmap

@@ -236,11 +236,13 @@ func (w *work) pack(ctx context.Context, snapshot string) error {
 	if err != nil {
 		return err
 	}
-	return w.files(ctx, mounts)
+	stage := w.stage(mounts)
+	w.checkEmptied(ctx, stage)
+	return w.form.files(ctx, stage)
 }
 
-func (w *work) files(ctx context.Context, mounts []hold.Mount) error {
-	return w.form.files(ctx, hold.Stage{Dir: filepath.Join(w.dir, "root"), Mounts: mounts, Maps: w.maps, Gently: w.how.Gently})
+func (w *work) stage(mounts []hold.Mount) hold.Stage {
+	return hold.Stage{Dir: filepath.Join(w.dir, "root"), Mounts: mounts, Maps: w.maps, Gently: w.how.Gently}
 }
 
 // fromStopped switches the container off for as long as it is read.

@@ -16,7 +16,6 @@ import (
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/verbs/blockjob"
 	"etcpve/agents/storage"
-	"etcpve/agents/storage/image"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
@@ -33,6 +32,8 @@ type disk struct {
 	shown   string // the node that has it as it is to be
 	own     bool   // no QEMU of the VM has it open
 	pushed  bool   // QEMU writes it to the agent, and exports nothing
+
+	storesZeros bool // the guest's zeros are written as data, so they cannot be told from lost data
 }
 
 // choose returns the disks that are backed up.
@@ -56,6 +57,7 @@ func (w *work) choose(c *guest.Config) (chosen []disk, err error) {
 		}
 		w.Log.Printf("include disk '%s' '%s' %s", v.Key, v.Volume.Volume, v.Options["size"])
 		d := disk{Disk: fleece.Disk{Key: v.Key}, volume: v.Volume.Volume, storage: storageID, format: format, device: cmdline.NodeName(v.Key)}
+		d.storesZeros = !schema.IsTrue(v.Options["detect_zeroes"], true)
 		if v.Bus == "tpmstate" {
 			d.device += "-backup"
 		}
@@ -180,31 +182,6 @@ func (w *work) checkSizes(c *guest.Config) error {
 		if d.Size+sizeTolerance < expected {
 			w.how.Suspect(fmt.Sprintf("%s: '%s' has shrunk from %s to %s (if that is intended, run 'qm rescan --vmid %d')",
 				d.Key, d.volume, schema.FormatSize(expected), schema.FormatSize(d.Size), w.VMID))
-		}
-	}
-	return nil
-}
-
-// checkImages notices image files that have lost their end. Their disks keep their size, and QEMU
-// reads zeros in the place of the missing data.
-func (w *work) checkImages(ctx context.Context) error {
-	for _, d := range w.disks {
-		if d.format == "raw" {
-			continue
-		}
-		b, err := w.blockdev(ctx, d)
-		if err != nil { // a running QEMU can still read a file that was deleted or replaced
-			w.Log.Warnf("%s: cannot check whether the image file is complete: %v", d.Key, err)
-			continue
-		}
-		damage, err := storage.Inspect(ctx, w.Catalog, d.volume, func(context.Context) (damage, err error) {
-			return image.CheckComplete(b.Path, b.Format, b.Dependencies), nil
-		})
-		if err != nil {
-			return fmt.Errorf("%s: %w", d.Key, err)
-		}
-		if damage != nil {
-			w.how.Suspect(fmt.Sprintf("%s: %s", d.Key, damage))
 		}
 	}
 	return nil

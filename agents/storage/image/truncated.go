@@ -5,48 +5,23 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 )
 
 // IsTruncated reports whether the tables of a qcow2 image point beyond the end of its file. QEMU reads
 // zeros there without an error. The image may be in use.
 func IsTruncated(path string) (bool, error) {
-	const (
-		offsetMask, compressed = 0x00fffffffffffe00, 1 << 62
-		zeroed                 = 1
-		dataFile, extendedL2   = 1 << 2, 1 << 4 // incompatible features
-		maxL1Entries           = 4 << 20
-	)
 	f, err := open(path)
 	if err != nil {
 		return false, err
 	}
 	defer f.Close()
-	head, err := readHead(f, 80)
-	be := binary.BigEndian
-	bits, entries, features := be.Uint32(head[20:]), be.Uint32(head[36:]), uint64(0)
-	if err != nil || string(head[:4]) != "QFI\xfb" || bits < 9 || bits > 21 || entries > maxL1Entries {
-		return false, errors.Join(err, ErrFormat)
+	t, err := readTables(f)
+	if err != nil {
+		return false, err
 	}
-	if be.Uint32(head[4:]) >= 3 {
-		features = be.Uint64(head[72:])
-	}
-	if features&(dataFile|extendedL2) != 0 {
-		return false, nil
-	}
-	l1, l2, last := make([]byte, 8*entries), make([]byte, 1<<bits), int64(0)
-	_, err = f.ReadAt(l1, int64(be.Uint64(head[40:])&offsetMask))
-	for ; len(l1) > 0 && err == nil; l1 = l1[8:] {
-		table := int64(be.Uint64(l1) & offsetMask)
-		if table == 0 {
-			continue
-		}
-		_, err = f.ReadAt(l2, table)
-		for rest := l2; len(rest) > 0; rest = rest[8:] {
-			if entry := be.Uint64(rest); entry&(compressed|zeroed) == 0 {
-				last = max(last, int64(entry&offsetMask))
-			}
-		}
-	}
+	last := int64(0)
+	err = t.eachDataCluster(func(offset int64) { last = max(last, offset) })
 	if err == nil {
 		_, err = f.ReadAt(make([]byte, 1), last) // after the tables, which QEMU writes after the data
 	}
@@ -54,6 +29,65 @@ func IsTruncated(path string) (bool, error) {
 		return true, nil
 	}
 	return false, err
+}
+
+// qcow2Tables locates the tables of an image's present state.
+type qcow2Tables struct {
+	file                  file
+	diskSize, clusterSize int64
+	l1Offset              int64
+	l1Entries             uint32 // 0 for an image with subclusters or a separate data file
+}
+
+const qcow2OffsetMask = 0x00fffffffffffe00
+
+func readTables(f file) (qcow2Tables, error) {
+	const (
+		dataFile, extendedL2 = 1 << 2, 1 << 4 // incompatible features
+		maxL1Entries         = 4 << 20
+	)
+	head, err := readHead(f, 80)
+	be := binary.BigEndian
+	bits, entries := be.Uint32(head[20:]), be.Uint32(head[36:])
+	if err != nil || string(head[:4]) != "QFI\xfb" || bits < 9 || bits > 21 || entries > maxL1Entries {
+		return qcow2Tables{}, errors.Join(err, ErrFormat)
+	}
+	if be.Uint32(head[4:]) >= 3 && be.Uint64(head[72:])&(dataFile|extendedL2) != 0 {
+		entries = 0
+	}
+	return qcow2Tables{f, int64(be.Uint64(head[24:])), 1 << bits, int64(be.Uint64(head[40:]) & qcow2OffsetMask), entries}, nil
+}
+
+// l2Offsets returns where the L2 tables are.
+func (t qcow2Tables) l2Offsets() (all []int64, err error) {
+	l1 := make([]byte, 8*t.l1Entries)
+	if _, err := t.file.ReadAt(l1, t.l1Offset); err != nil {
+		return nil, err
+	}
+	for entry := range slices.Chunk(l1, 8) {
+		if offset := int64(binary.BigEndian.Uint64(entry) & qcow2OffsetMask); offset != 0 {
+			all = append(all, offset)
+		}
+	}
+	return all, nil
+}
+
+// eachDataCluster visits the offsets of the uncompressed data that the tables point at.
+func (t qcow2Tables) eachDataCluster(visit func(offset int64)) error {
+	const compressed, zeroed = 1 << 62, 1
+	tables, err := t.l2Offsets()
+	l2 := make([]byte, t.clusterSize)
+	for _, table := range tables {
+		if _, err := t.file.ReadAt(l2, table); err != nil {
+			return err
+		}
+		for rest := l2; len(rest) > 0; rest = rest[8:] {
+			if entry := binary.BigEndian.Uint64(rest); entry != 0 && entry&(compressed|zeroed) == 0 {
+				visit(int64(entry & qcow2OffsetMask))
+			}
+		}
+	}
+	return err
 }
 
 // CheckComplete refuses an image that has lost its end, or that depends on one. A copy would have zeros

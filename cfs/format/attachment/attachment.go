@@ -39,6 +39,9 @@ const (
 // ReplicationDir holds the records of replicated guests.
 const ReplicationDir = "priv/replication"
 
+// BaselineDir holds what the last backup of each guest has seen of its volumes.
+const BaselineDir = "priv/backup-baselines"
+
 var records = []Record{
 	{Pattern: inventoryfile.Dir + "/*", TrashEnding: InventoryEnding},
 	{Pattern: ReplicationDir + "/*", TrashEnding: ReplicasEnding, renameNode: renameInReplicas},
@@ -58,6 +61,7 @@ var records = []Record{
 	{Pattern: "priv/gitops/identities"},      // follows the VMIDs in the repository
 	{Pattern: "ha/crm_commands"},
 	{Pattern: "priv/requests-guests"}, // a VMID counts only with the identity beside it
+	{Pattern: BaselineDir + "/*"},     // likewise
 	{Pattern: layout.LockDir + "/*"},
 	{Pattern: "nodes/*/*"}, // pvecm rename moves a node's directory
 	{Pattern: "nodes/*/*/*"},

@@ -1,0 +1,55 @@
+package lxc
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"etcpve/agents/guest/job"
+	"etcpve/agents/guest/power"
+	"etcpve/agents/kit/task"
+	"etcpve/agents/lxc/dump"
+)
+
+// expectSuspect makes a backup, and compares the mount points that it reports as emptied.
+func (n *backupNode) expectSuspect(mode string, want ...string) {
+	n.Helper()
+	var got, said []string
+	how := job.Backup{Mode: mode, Scratch: n.scratch, StopWait: time.Minute, Suspect: func(reason string) { got = append(got, reason[:len("mp0")]) }}
+	log := new(task.Log).Beside("", func(line string) { said = append(said, line) })
+	n.must(dump.Write(n.Context(), n.at.Job(n.vmid, map[string]string{}, log), how, io.Discard))
+	if text := strings.Join(said, "\n"); !slices.Equal(got, want) || strings.Contains(text, "WARN") || !strings.Contains(text, "backup mode: "+mode) {
+		n.Errorf("%s: got the emptied mount points %q, want %q and no other warning:\n%s", mode, got, want, text)
+	}
+}
+
+func TestABackupNoticesAnEmptiedMountPoint(t *testing.T) {
+	n := newBackupNode(t)
+	root := n.volume(0, 100000, func(dir string) { n.sh(`cp -a "$1/." "$2"`, n.busybox("box", true), dir) })
+	empty := func(disk int) string { return n.volume(disk, 100000, func(string) {}) + ",backup=1" }
+	n.conf(fmt.Sprintf("unprivileged: 1\nrootfs: %s\nmp0: %s,mp=/data\nmp1: %s,mp=/data/inner\nmp2: %s,mp=/never\n", root, empty(1), empty(2), empty(3)))
+	n.power(power.Running)
+	n.await("guest: running")
+	n.in("sh", "-c", "echo >/data/a; echo >/data/inner/b")
+	n.expectSuspect("snapshot")
+	n.in("sh", "-c", "rm /data/a")
+	for _, mode := range []string{"snapshot", "suspend", "stop"} {
+		n.expectSuspect(mode, "mp0")
+	}
+}
+
+func TestABackupNoticesAVolumeThatTheNodeHasUnmounted(t *testing.T) {
+	n := newBackupNode(t)
+	name := fmt.Sprintf("%d/subvol-%[1]d-disk-1.subvol", n.vmid)
+	dir, files := n.images+"/images/"+name, n.images+"/files"
+	n.conf("rootfs: " + n.busybox("box", false) + "\nmp0: local:" + name + ",mp=/data,backup=1\n")
+	for range 2 {
+		n.sh(`mkdir -p "$1" "$2"; touch "$1/a"; mount --bind "$1" "$2"`, files, dir)
+		n.expectSuspect("stop")
+		n.sh(`umount "$1"`, dir)
+		n.expectSuspect("stop", "mp0")
+	}
+}
