@@ -6,7 +6,6 @@
 package dump
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -105,7 +104,7 @@ func (w *work) read(ctx context.Context, c *guest.Config, running bool) error {
 	}
 	w.Log.Printf("status = %s", map[bool]string{true: "running", false: "stopped"}[running])
 	if mode == "snapshot" {
-		if reason := cmp.Or(w.unable(c), w.findSubvolume(ctx)); reason != "" {
+		if reason := w.unable(c); reason != "" {
 			w.Log.Printf("mode failure - %s", reason)
 			w.Log.Printf("trying 'suspend' mode instead")
 			mode = "suspend"

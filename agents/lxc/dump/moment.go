@@ -40,16 +40,6 @@ func (w *work) unable(c *guest.Config) string {
 	return ""
 }
 
-// findSubvolume names a nested Btrfs subvolume, whose files a snapshot would lack. It is "" if there is none.
-func (w *work) findSubvolume(ctx context.Context) string {
-	for _, v := range w.volumes {
-		if err := w.CheckCopyable(ctx, v.Volume, ""); err != nil {
-			return fmt.Sprintf("%s: %s", v.Key, err)
-		}
-	}
-	return ""
-}
-
 // still does something while nothing of the container runs.
 func (w *work) still(ctx context.Context, do func() error) error {
 	var began time.Time
