@@ -29,7 +29,7 @@ func Methods(tree string) []method.Method {
 		"token":           schema.Text().Long(4096).Help("Password or access token for HTTPS. It is stored in a private file and never shown."),
 		"known-hosts":     schema.Text().Help("Host keys of the SSH server, as ssh-keyscan prints them."),
 		"allowed-signers": schema.Text().Help("SSH keys that may sign commits, one line EMAIL KEYTYPE KEY for each."),
-		"delete":          schema.Named("pve-configid-list").Help("Names of the settings to delete, separated by commas."),
+		"delete":          schema.KeysToDelete(),
 	})
 	const at = " /etcpve/gitops"
 	return []method.Method{

@@ -153,7 +153,7 @@ func (d domain) tokens() []method.Method {
 			Do: d.changeToken(d.accounts.AddToken), Authorize: both(manage, notRoot, d.noMore), Columns: shown, Keys: keys()},
 		{At: "PUT" + at, Tool: "pveum user token modify <userid> <tokenid>", Text: "Change an API token.",
 			Do: d.changeToken(d.accounts.ModifyToken), Authorize: both(manage, notRoot, d.noMore), Columns: shown, Keys: keys().With(schema.Keys{
-				"delete":     schema.Named("pve-configid-list").Help("Names of the settings to delete, separated by commas."),
+				"delete":     schema.KeysToDelete(),
 				"regenerate": schema.Bool().Else(0).Help("Generate a new secret for the token. The secret is shown only once."),
 			})},
 		{At: "DELETE" + at, Tool: "pveum user token delete <userid> <tokenid>", Text: "Delete an API token.", Columns: shown,

@@ -28,7 +28,7 @@ func (d domain) realmMethods() []method.Method {
 		{At: "GET" + at, Text: "Show the configuration of an authentication realm.", Do: d.oneRealm, Needs: method.OneOn("/access/realm", "Realm.Allocate", "Sys.Audit")},
 		{At: "PUT" + at, Tool: "pveum realm modify <realm>", Text: "Change the configuration of an authentication realm.", Do: d.connected(d.accounts.ModifyRealm),
 			Needs: allocate, Keys: definitions.Realms.Sorted(realmKeys().Without("username-claim"), true).With(connect).With(schema.Keys{
-				"delete": schema.Named("pve-configid-list").Long(4096).Help("Names of the settings to delete, separated by commas."),
+				"delete": schema.KeysToDelete().Long(4096),
 				"digest": schema.Digest(64),
 			})},
 		{At: "DELETE" + at, Tool: "pveum realm delete <realm>", Text: "Delete an authentication realm. Its users are kept, but can no longer log in.",

@@ -60,7 +60,7 @@ func (d domain) jobs() []method.Method {
 		{At: "GET" + at + "/{id}", Text: "Show a backup job.", Do: cron.Scheduled(method.Completed(d.show, decodeComment)), Needs: audit, Keys: id},
 		{At: "PUT" + at + "/{id}", Text: "Change a backup job.", Do: method.Silent(d.change), Needs: modify, Authorize: d.mayChangeJob,
 			Keys: taken.With(id).With(schema.Keys{
-				"delete": schema.Named("pve-configid-list").Help("Names of the settings to delete, separated by commas."),
+				"delete": schema.KeysToDelete(),
 				"digest": schema.Digest(64),
 			})},
 		{At: "DELETE" + at + "/{id}", Text: "Delete a backup job.", Do: method.Silent(d.remove), Needs: modify, Keys: id},

@@ -30,7 +30,7 @@ func (d domain) models() []method.Method {
 	add, set := keys(false), keys(true)
 	add["cputype"], set["cputype"] = name().Long(40), name().Long(40)
 	delete(add, "digest")
-	set["delete"] = schema.Named("pve-configid-list").Help("Names of the settings to delete, separated by commas.")
+	set["delete"] = schema.KeysToDelete()
 	one := schema.Keys{"cputype": schema.Text().Must().Help("Name of the custom CPU model.")}
 	var see []method.Need
 	for _, privilege := range []string{"Mapping.Audit", "Mapping.Use", "Mapping.Modify"} {

@@ -35,7 +35,7 @@ func (d domain) profileMethods() (all []method.Method) {
 			method.Method{At: "GET" + at, Text: "List the " + noun + "s.", For: method.Root, Do: p.list, Columns: "id cores memory"},
 			method.Method{At: "POST" + at, Text: "Create a " + noun + ".", For: method.Root, Do: method.Silent(p.add), Keys: p.keys().With(id)},
 			method.Method{At: "PUT" + at + "/{id}", Text: "Change a " + noun + ", and with it the guests that use it.", For: method.Root, Do: method.Silent(p.change),
-				Keys: p.keys().With(id).With(schema.Keys{"delete": schema.Named("pve-configid-list").Help("Names of the settings to delete, separated by commas.")})},
+				Keys: p.keys().With(id).With(schema.Keys{"delete": schema.KeysToDelete()})},
 			method.Method{At: "DELETE" + at + "/{id}", Text: "Delete a " + noun + " that no guest uses.", For: method.Root, Do: method.Silent(p.remove), Keys: id},
 		)
 	}

@@ -91,7 +91,7 @@ func (s scope) rules(below string) []method.Method {
 	keys := ruleKeys().With(digest())
 	changed := keys.With(schema.Keys{
 		"action": action(), "type": direction(),
-		"delete": schema.Named("pve-configid-list").Help("Names of the settings to delete, separated by commas."),
+		"delete": schema.KeysToDelete(),
 		"moveto": schema.Integer().Min(0).Help("Move the rule in front of the rule at this position. Other parameters are ignored."),
 	})
 	keys["pos"] = schema.Integer().Min(0).Help("Position of the new rule, counted from 0. By default, the rule is inserted first.")

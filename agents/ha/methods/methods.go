@@ -149,7 +149,7 @@ func rule() schema.Keys {
 
 func deletable(keys schema.Keys) schema.Keys {
 	return keys.With(schema.Keys{
-		"delete": schema.Named("pve-configid-list").Long(4096).Help("Names of the settings to delete, separated by commas."),
+		"delete": schema.KeysToDelete().Long(4096),
 		"digest": schema.Digest(64),
 	})
 }

@@ -72,7 +72,7 @@ func Table(o Options) []method.Method {
 		method.Method{At: "DELETE /nodes/{node}/network", Text: "Discard the pending changes to the node's network configuration.", OnNode: true, Needs: modify, Do: method.Silent(d.revert)},
 		method.Method{At: "GET /nodes/{node}/network/{iface}", Text: "Show the configuration of a network interface.", OnNode: true, Needs: method.On("/nodes/{node}", "Sys.Audit"), Do: d.one},
 		method.Method{At: "PUT /nodes/{node}/network/{iface}", Text: "Change the configuration of a network interface. An IP address that is omitted from the request is removed.", OnNode: true, Needs: modify, Do: method.Silent(d.update),
-			Keys: change.With(schema.Keys{"delete": schema.Named("pve-configid-list").Help("Names of the settings to delete, separated by commas.")})},
+			Keys: change.With(schema.Keys{"delete": schema.KeysToDelete()})},
 		method.Method{At: "DELETE /nodes/{node}/network/{iface}", Text: "Delete a network interface from the node's configuration.", OnNode: true, Needs: modify, Do: method.Silent(d.remove)},
 	)...)
 }

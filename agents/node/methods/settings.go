@@ -30,7 +30,7 @@ func (d domain) settings() []method.Method {
 			Keys: schema.Keys{"property": schema.Choice(slices.Sorted(maps.Keys(definitions.Node))...).Else("all").Help("Return only this setting.")}},
 		{At: "PUT /nodes/{node}/config", Tool: "pvenode config set", Text: "Change the configuration of a node.", OnNode: true, Do: method.Silent(d.setConfig), Needs: method.On("/", "Sys.Modify"),
 			Keys: definitions.Node.With(schema.Keys{
-				"delete": schema.Named("pve-configid-list").Help("Names of the settings to delete, separated by commas."),
+				"delete": schema.KeysToDelete(),
 				"digest": schema.Digest(40),
 			})},
 		{At: "GET /nodes/{node}/dns", Text: "Show the DNS servers and the search domain of a node.", OnNode: true, Do: d.dns, Needs: audit},

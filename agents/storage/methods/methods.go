@@ -55,7 +55,7 @@ func (d domain) definitions() []method.Method {
 		})},
 		{At: "GET /storage/{storage}", Text: "Show the configuration of a storage.", Do: d.read, Needs: method.On("/storage/{storage}", "Datastore.Allocate")},
 		{At: "PUT /storage/{storage}", Tool: "pvesm set <storage>", Text: "Change the configuration of a storage.", Do: d.set, Needs: allocate, Keys: definitions.Storage.Sorted(changeable(), true).With(schema.Keys{
-			"delete": schema.Named("pve-configid-list").Long(4096).Help("Names of the settings to delete, separated by commas."),
+			"delete": schema.KeysToDelete().Long(4096),
 			"digest": schema.Digest(64),
 		})},
 		{At: "DELETE /storage/{storage}", Tool: "pvesm remove <storage>", Text: "Remove a storage from the cluster's configuration. Its volumes are not deleted.", Do: d.remove, Needs: allocate},

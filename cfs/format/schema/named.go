@@ -43,6 +43,11 @@ func Digest(maxLength int) *Property {
 	return Text().Long(maxLength).Help("Refuse the change if the file's current digest differs from this one. This detects concurrent edits.")
 }
 
+// KeysToDelete returns the parameter delete of a method that changes settings.
+func KeysToDelete() *Property {
+	return Named("pve-configid-list").Help("Names of the settings to delete, separated by commas.")
+}
+
 // Must makes the setting required.
 func (p *Property) Must() *Property { p.Optional = false; return p }
 
