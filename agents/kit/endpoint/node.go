@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"etcpve/agents/kit/anylink"
 	"etcpve/cfs/format/members"
 	"etcpve/cfs/layout/treefile"
 )
@@ -49,7 +50,7 @@ func Node(tree, node string) (c *Client, host string, err error) {
 	}
 	c = New(at.IP, Port, fingerprint)
 	transport := c.client.Transport.(*http.Transport)
-	transport.DialContext = OverAnyLink(transport.DialContext, tree, node)
+	transport.DialContext = anylink.Dialer(transport.DialContext, tree, node)
 	return c, net.JoinHostPort(at.IP, Port), nil
 }
 

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"etcpve/agents/kit/endpoint"
+	"etcpve/agents/kit/anylink"
 	"etcpve/cfs/format/view"
 )
 
@@ -41,7 +41,7 @@ func (n Node) addresses(network string) ([]string, error) {
 		return nil, err
 	}
 	ips := []string{first}
-	links, err := endpoint.LinkAddresses(view.Dir(n.Tree), n.Name)
+	links, err := anylink.Addresses(view.Dir(n.Tree), n.Name)
 	if len(links) < 2 {
 		return ips, err
 	}

@@ -20,7 +20,7 @@ import (
 	"sync"
 	"time"
 
-	"etcpve/agents/kit/endpoint"
+	"etcpve/agents/kit/anylink"
 	"etcpve/cfs/layout/treefile"
 )
 
@@ -186,7 +186,7 @@ func (n Node) dial(ctx context.Context, peer, address string, overAnyLink bool) 
 	}
 	dial := (&net.Dialer{Timeout: handshakeWait}).DialContext
 	if overAnyLink {
-		dial = endpoint.OverAnyLink(dial, n.Tree, peer)
+		dial = anylink.Dialer(dial, n.Tree, peer)
 	}
 	raw, err := dial(ctx, "tcp", address)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"etcpve/agents/guest/replica"
-	"etcpve/agents/kit/endpoint"
+	"etcpve/agents/kit/anylink"
 	"etcpve/agents/replication/drives"
 	"etcpve/agents/replication/protocol"
 	"etcpve/agents/replication/schedule"
@@ -43,7 +43,7 @@ func readBinding(v *view.View, node string) (Binding, error) {
 	if network, err := protocol.Network(v); err != nil || network != "" {
 		return Binding{Network: network}, err
 	}
-	links, err := endpoint.LinkAddresses(v, node)
+	links, err := anylink.Addresses(v, node)
 	slices.Sort(links)
 	return Binding{Links: strings.Join(links, " ")}, err
 }

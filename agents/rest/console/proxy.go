@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"etcpve/agents/kit/anylink"
 	"etcpve/agents/kit/endpoint"
 	"etcpve/agents/kit/front"
 	"etcpve/agents/kit/tunnel"
@@ -159,7 +160,7 @@ func (p Proxy) pass(ctx context.Context, c net.Conn, small, line string) error {
 	if err != nil {
 		return err
 	}
-	dial := endpoint.OverAnyLink((&net.Dialer{Timeout: headWait}).DialContext, p.Tree, name)
+	dial := anylink.Dialer((&net.Dialer{Timeout: headWait}).DialContext, p.Tree, name)
 	to, err := dial(ctx, "tcp", net.JoinHostPort(address, spiceProxyPort))
 	if err != nil {
 		return err

@@ -1,4 +1,5 @@
-package endpoint
+// Package anylink connects to a node over whichever of its cluster links works.
+package anylink
 
 import (
 	"context"
@@ -73,16 +74,16 @@ func withFallback(dial dialFunc, hosts func() []string) dialFunc {
 	}
 }
 
-// OverAnyLink returns a dial that falls back to the same port on the other links of a node.
-func OverAnyLink(dial dialFunc, tree, node string) dialFunc {
+// Dialer returns a dial that falls back to the same port on the other links of a node.
+func Dialer(dial dialFunc, tree, node string) dialFunc {
 	return withFallback(dial, func() []string {
-		hosts, _ := LinkAddresses(view.Dir(tree), node) // without them, the first link's error is reported
+		hosts, _ := Addresses(view.Dir(tree), node) // without them, the first link's error is reported
 		return hosts
 	})
 }
 
-// LinkAddresses returns the addresses or host names of a node in corosync.conf; none outside a cluster.
-func LinkAddresses(tree *view.View, node string) ([]string, error) {
+// Addresses returns the addresses or host names of a node in corosync.conf; none outside a cluster.
+func Addresses(tree *view.View, node string) ([]string, error) {
 	text, err := tree.Text(corosync.File)
 	if err != nil || text == "" {
 		return nil, err

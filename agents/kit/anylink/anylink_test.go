@@ -1,4 +1,4 @@
-package endpoint
+package anylink
 
 import (
 	"context"
@@ -54,7 +54,7 @@ func TestTheLinksOfANodeAreRead(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(tree, corosync.File), []byte(corosync.Format(root)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	got, err := LinkAddresses(view.Dir(tree), "n1")
+	got, err := Addresses(view.Dir(tree), "n1")
 	if want := []string{"192.0.2.1", "198.51.100.1"}; !slices.Equal(got, want) {
 		t.Errorf("got %v (%v), want %v", got, err, want)
 	}
