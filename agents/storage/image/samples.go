@@ -16,8 +16,9 @@ import (
 // again, the tables point at zeros there. The file alone does not show that, because a preallocated image
 // looks the same. When a guest discards or zeroes clusters, the tables stop pointing at them.
 type Samples struct {
-	File     string   `json:"file"`     // changes if the file is replaced or the disk is resized
-	Clusters []Sample `json:"clusters"` // by offset
+	File     string   `json:"file"`      // changes if the file is replaced
+	DiskSize int64    `json:"disk-size"` // a resize may preallocate freed clusters for the part beyond it
+	Clusters []Sample `json:"clusters"`  // by offset
 }
 
 // A Sample is a cluster that was not all zeros.
@@ -25,6 +26,7 @@ type Sample struct {
 	Offset  int64  `json:"at"`
 	CRC     uint32 `json:"crc"`
 	IsTable bool   `json:"table,omitempty"`
+	IsLast  bool   `json:"last,omitempty"` // the next cluster was all zeros
 }
 
 const (
@@ -54,12 +56,12 @@ func Resample(path string, earlier Samples) (now Samples, hasLost bool, err erro
 		return earlier, false, err
 	}
 	if s.id == earlier.File {
-		if hasLost, err = s.hasLost(earlier.Clusters); hasLost || err != nil {
+		if hasLost, err = s.hasLost(earlier); hasLost || err != nil {
 			return earlier, hasLost, err
 		}
 	}
 	clusters, err := s.take()
-	return Samples{s.id, clusters}, false, err
+	return Samples{s.id, s.tables.diskSize, clusters}, false, err
 }
 
 // newSampler returns nil for anything but a regular file.
@@ -74,7 +76,7 @@ func newSampler(f *os.File) (*sampler, error) {
 		return nil, err
 	}
 	l2Offsets, err := t.l2Offsets()
-	return &sampler{f, fmt.Sprint(st.Ino, st.Btime.Sec, st.Btime.Nsec, t.diskSize), int64(st.Size), t.clusterSize, t, l2Offsets}, err
+	return &sampler{f, fmt.Sprint(st.Ino, st.Btime.Sec, st.Btime.Nsec), int64(st.Size), t.clusterSize, t, l2Offsets}, err
 }
 
 func (s *sampler) read(offset int64) (crc uint32, isZero bool, err error) {
@@ -99,12 +101,13 @@ func (s *sampler) take() (all []Sample, err error) {
 			offset = next
 		}
 		offset -= offset % s.cluster
-		crc, isZero, err := s.read(offset)
-		if err != nil {
+		crc, isZero, e1 := s.read(offset)
+		_, isLast, e2 := s.read(offset + s.cluster)
+		if err := errors.Join(e1, e2); err != nil {
 			return nil, err
 		}
 		if !isZero {
-			all = append(all, Sample{offset, crc, slices.Contains(s.l2Offsets, offset)})
+			all = append(all, Sample{offset, crc, offset > 0 && slices.Contains(s.l2Offsets, offset), isLast})
 		}
 	}
 	return slices.Compact(all), nil
@@ -112,20 +115,20 @@ func (s *sampler) take() (all []Sample, err error) {
 
 // hasLost reports whether samples have become zeros that the image still uses. Data counts only
 // together with the next cluster, because a guest that zeroes a range leaves such clusters at its edges.
-func (s *sampler) hasLost(earlier []Sample) (bool, error) {
-	zeroed, err := s.zeroedTail(earlier)
+func (s *sampler) hasLost(earlier Samples) (bool, error) {
+	zeroed, err := s.zeroedTail(earlier.Clusters)
 	if err != nil || len(zeroed) == 0 {
 		return false, err
 	}
 	data := map[int64]bool{}
-	err = s.tables.eachDataCluster(func(offset int64) {
+	err = s.tables.eachDataCluster(earlier.DiskSize, func(offset int64) {
 		if zeroed[offset] {
 			data[offset] = true
 		}
 	})
 	lost := 0
-	for _, c := range earlier {
-		isLostData := data[c.Offset] && data[c.Offset+s.cluster]
+	for _, c := range earlier.Clusters {
+		isLostData := !c.IsLast && data[c.Offset] && data[c.Offset+s.cluster]
 		isLostTable := c.IsTable && zeroed[c.Offset] && slices.Contains(s.l2Offsets, c.Offset)
 		if isLostTable || isLostData {
 			lost++

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 )
 
@@ -21,7 +22,7 @@ func IsTruncated(path string) (bool, error) {
 		return false, err
 	}
 	last := int64(0)
-	err = t.eachDataCluster(func(offset int64) { last = max(last, offset) })
+	err = t.eachDataCluster(math.MaxInt64, func(offset int64) { last = max(last, offset) })
 	if err == nil {
 		_, err = f.ReadAt(make([]byte, 1), last) // after the tables, which QEMU writes after the data
 	}
@@ -58,30 +59,32 @@ func readTables(f file) (qcow2Tables, error) {
 	return qcow2Tables{f, int64(be.Uint64(head[24:])), 1 << bits, int64(be.Uint64(head[40:]) & qcow2OffsetMask), entries}, nil
 }
 
-// l2Offsets returns where the L2 tables are.
+// l2Offsets returns where the L2 tables are, in the order of the disk; 0 for one that is not allocated.
 func (t qcow2Tables) l2Offsets() (all []int64, err error) {
 	l1 := make([]byte, 8*t.l1Entries)
 	if _, err := t.file.ReadAt(l1, t.l1Offset); err != nil {
 		return nil, err
 	}
 	for entry := range slices.Chunk(l1, 8) {
-		if offset := int64(binary.BigEndian.Uint64(entry) & qcow2OffsetMask); offset != 0 {
-			all = append(all, offset)
-		}
+		all = append(all, int64(binary.BigEndian.Uint64(entry)&qcow2OffsetMask))
 	}
 	return all, nil
 }
 
-// eachDataCluster visits the offsets of the uncompressed data that the tables point at.
-func (t qcow2Tables) eachDataCluster(visit func(offset int64)) error {
+// eachDataCluster visits the offsets of the uncompressed data that the tables point at for the first bytes of the disk.
+func (t qcow2Tables) eachDataCluster(bytes int64, visit func(offset int64)) error {
 	const compressed, zeroed = 1 << 62, 1
 	tables, err := t.l2Offsets()
 	l2 := make([]byte, t.clusterSize)
-	for _, table := range tables {
+	for i, table := range tables {
+		if table == 0 {
+			continue
+		}
 		if _, err := t.file.ReadAt(l2, table); err != nil {
 			return err
 		}
-		for rest := l2; len(rest) > 0; rest = rest[8:] {
+		inDisk := int64(i) * (t.clusterSize / 8) * t.clusterSize
+		for rest := l2; len(rest) > 0 && inDisk < bytes; rest, inDisk = rest[8:], inDisk+t.clusterSize {
 			if entry := binary.BigEndian.Uint64(rest); entry != 0 && entry&(compressed|zeroed) == 0 {
 				visit(int64(entry & qcow2OffsetMask))
 			}
