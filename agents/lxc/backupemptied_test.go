@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/lxc/dump"
+	"etcpve/agents/storage"
 )
 
 // expectSuspect makes a backup, and compares the mount points that it reports as emptied.
@@ -52,4 +53,25 @@ func TestABackupNoticesAVolumeThatTheNodeHasUnmounted(t *testing.T) {
 		n.sh(`umount "$1"`, dir)
 		n.expectSuspect("stop", "mp0")
 	}
+}
+
+func TestANewVolumeWithAnOldNameIsNotTakenForEmptied(t *testing.T) {
+	n := newBackupNode(t)
+	allocate := func() (volume, dir string) {
+		volume, err := n.at.Job(n.vmid, map[string]string{}, new(task.Log)).Alloc(n.Context(), "local", storage.Request{VMID: n.vmid, Format: storage.Subvol})
+		n.must(err)
+		return volume, n.images + "/images/" + strings.TrimPrefix(volume, "local:")
+	}
+	volume, dir := allocate()
+	root := "rootfs: " + n.busybox("box", false) + "\n"
+	n.conf(root + "mp0: " + volume + ",mp=/data,backup=1\n")
+	n.sh(`touch "$1/a"`, dir)
+	n.expectSuspect("stop")
+	n.conf(root)
+	n.sh(`rm -r "$1"`, dir)
+	if again, _ := allocate(); again != volume {
+		t.Fatalf("got the volume %s, want %s again", again, volume)
+	}
+	n.conf(root + "mp0: " + volume + ",mp=/data,backup=1\n")
+	n.expectSuspect("stop")
 }

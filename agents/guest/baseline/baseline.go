@@ -8,6 +8,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"path/filepath"
 
 	"etcpve/agents/kit/inventory"
@@ -39,7 +40,7 @@ func path(tree string, vmid uint32) string {
 	return filepath.Join(tree, attachment.BaselineDir, fmt.Sprint(vmid))
 }
 
-// Update replaces the baseline of a guest with what compare makes of it. The caller has the guest's backup lock.
+// Update replaces the baseline of a guest with what compare makes of it. No other backup of the guest may run.
 func Update(ctx context.Context, tree string, vmid uint32, compare func(before Volumes) (Volumes, error)) error {
 	record, err := inventory.Load(tree, vmid)
 	if err != nil {
@@ -85,4 +86,16 @@ func Forget(tree string, vmid uint32) error {
 		return nil // there is none, or only root could tell
 	}
 	return draft.IgnoreMissing(treefile.Remove(path(tree, vmid)))
+}
+
+// ForgetVolume drops the evidence of an earlier volume whose name a new one has taken.
+func ForgetVolume(ctx context.Context, tree string, vmid uint32, volume string) error {
+	if _, err := treefile.Stat(path(tree, vmid)); err != nil {
+		return draft.IgnoreMissing(err)
+	}
+	return Update(ctx, tree, vmid, func(before Volumes) (Volumes, error) {
+		now := maps.Clone(before)
+		delete(now, volume)
+		return now, nil
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"etcpve/agents/guest/baseline"
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
@@ -34,6 +35,9 @@ func (j Job) Alloc(ctx context.Context, storageID string, r storage.Request) (st
 	volume, err := j.Catalog.Alloc(ctx, storageID, r)
 	if err != nil {
 		return "", err
+	}
+	if err := baseline.ForgetVolume(ctx, j.Tree, r.VMID, volume.String()); err != nil {
+		j.Log.Warnf("backups may compare '%s' with an earlier volume of that name: %s", volume, err)
 	}
 	return volume.String(), nil
 }
