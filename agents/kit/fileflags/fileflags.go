@@ -30,6 +30,9 @@ const (
 	ProjectInherit Flags = 0x20000000
 )
 
+// Locks are the flags that forbid renaming or removing a file, or the entries of a directory.
+const Locks = Immutable | Append
+
 // names are those that star and bsdtar write into SCHILY.fflags, where they have one.
 var names = []struct {
 	flag Flags
@@ -98,6 +101,21 @@ func change(fd int, set, unset Flags) error {
 	return err
 }
 
+// Unlock clears the Locks of an open file or directory.
+func Unlock(f *os.File) error { return change(int(f.Fd()), 0, Locks) }
+
+// WhileUnlocked clears the Locks of an open file or directory, calls do, and sets them again.
+func WhileUnlocked(f *os.File, do func() error) error {
+	flags, _ := Get(int(f.Fd()))
+	if flags&Locks == 0 {
+		return do()
+	}
+	if err := Unlock(f); err != nil {
+		return err
+	}
+	return errors.Join(do(), change(int(f.Fd()), flags&Locks, 0))
+}
+
 // SetProject assigns an open file or directory to a quota project.
 func SetProject(fd int, project uint32) error {
 	var x fsxattr
@@ -146,7 +164,7 @@ func unlock(dir int, name string) {
 	}
 	f := os.NewFile(uintptr(fd), name)
 	defer f.Close()
-	_ = change(fd, 0, Immutable|Append)
+	_ = Unlock(f)
 	children, _ := f.Readdirnames(0) // a regular file has none
 	for _, child := range children {
 		unlock(fd, child)

@@ -1,6 +1,7 @@
 package subvolumes
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -43,10 +44,23 @@ func markLike(dir, subvolume *os.File) error {
 }
 
 func setMark(dir *os.File, mark string) error {
-	if err := unix.Fsetxattr(int(dir.Fd()), markName, []byte(mark), 0); err != nil {
+	err := fileflags.WhileUnlocked(dir, func() error { return unix.Fsetxattr(int(dir.Fd()), markName, []byte(mark), 0) })
+	if err != nil {
 		return &fs.PathError{Op: "setxattr", Path: dir.Name(), Err: err}
 	}
 	return nil
+}
+
+func removeMark(path string) error {
+	if err := whileUnlocked(path, func() error { return unix.Lremovexattr(path, markName) }); err != nil {
+		return &fs.PathError{Op: "removexattr", Path: path, Err: err}
+	}
+	return nil
+}
+
+// whileUnlocked is for directories of a copy only: a crash would leave the flags cleared.
+func whileUnlocked(dir string, do func() error) error {
+	return withOpen(dir, func(f *os.File) error { return fileflags.WhileUnlocked(f, do) })
 }
 
 // readMark returns "" for a directory without a mark of a known format, which stays a directory.
@@ -99,18 +113,15 @@ func restoreMarked(ctx context.Context, run Runner, root string) error {
 		if mark == markReadOnly {
 			readOnly = append(readOnly, path)
 		}
-		if err := unix.Lremovexattr(path, markName); err != nil {
-			return &fs.PathError{Op: "removexattr", Path: path, Err: err}
-		}
-		if inode == RootInode {
-			return nil
+		if err := removeMark(path); err != nil || inode == RootInode {
+			return err
 		}
 		return toSubvolume(ctx, run, path)
 	})
 	if err != nil {
 		return err
 	}
-	err = errors.Join(unix.Lremovexattr(root, markName), Sync(root))
+	err = errors.Join(removeMark(root), Sync(root))
 	for _, path := range readOnly {
 		err = errors.Join(err, setReadOnlyAt(path, true))
 	}
@@ -130,7 +141,7 @@ func toSubvolume(ctx context.Context, run Runner, path string) error {
 func replace(ctx context.Context, run Runner, path string, create func() error, remove func(old string) error) error {
 	return keepingTime(filepath.Dir(path), func() error {
 		old := filepath.Join(filepath.Dir(path), "."+rand.Text())
-		if err := os.Rename(path, old); err != nil {
+		if err := whileUnlocked(path, func() error { return os.Rename(path, old) }); err != nil {
 			return err
 		}
 		if err := create(); err != nil {
@@ -143,16 +154,13 @@ func replace(ctx context.Context, run Runner, path string, create func() error, 
 	})
 }
 
-// keepingTime changes the entries of a directory, but not its modification time.
+// keepingTime changes the entries of a directory, even an immutable one, but not its modification time.
 func keepingTime(dir string, change func() error) error {
 	info, err := os.Stat(dir)
-	if err == nil {
-		err = change()
-	}
 	if err != nil {
 		return err
 	}
-	return os.Chtimes(dir, time.Time{}, info.ModTime())
+	return whileUnlocked(dir, func() error { return cmp.Or(change(), os.Chtimes(dir, time.Time{}, info.ModTime())) })
 }
 
 // reflinkTree fills an empty directory with copies that share their data with the originals. It adds
@@ -190,7 +198,7 @@ func createNoCOW(path string) error {
 func addFlags(path string, flags fileflags.Flags) error {
 	return withOpen(path, func(f *os.File) error {
 		refused, err := fileflags.Add(int(f.Fd()), flags)
-		if refused&(fileflags.Immutable|fileflags.Append) != 0 { // the others are hints, which may conflict with inherited ones
+		if refused&fileflags.Locks != 0 { // the others are hints, which may conflict with inherited ones
 			return fmt.Errorf("%s: set the flags %s: %w", path, refused, err)
 		}
 		return nil

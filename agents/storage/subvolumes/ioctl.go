@@ -10,6 +10,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"etcpve/agents/kit/fileflags"
 )
 
 // Requests of ioctl, and the flag of a read-only subvolume, from linux/btrfs.h.
@@ -88,7 +90,7 @@ func mayHaveNested(subvolume *os.File) bool {
 
 // Delete deletes a subvolume that no container uses, and those inside it.
 func Delete(ctx context.Context, path string) error {
-	if err := changeEntry(deleteSubvolume, path, 0); !errors.Is(err, unix.ENOTEMPTY) {
+	if err := changeEntry(deleteSubvolume, path, 0); !errors.Is(err, unix.ENOTEMPTY) && !isLocked(path) {
 		return err
 	}
 	nested, err := Nested(ctx, path)
@@ -97,7 +99,12 @@ func Delete(ctx context.Context, path string) error {
 	}
 	all := append([]string{path}, nested...)
 	for _, subvolume := range all {
-		if err := setReadOnlyAt(subvolume, false); err != nil {
+		if err := errors.Join(setReadOnlyAt(subvolume, false), withOpen(subvolume, fileflags.Unlock)); err != nil {
+			return err
+		}
+	}
+	for _, subvolume := range nested {
+		if err := withOpen(filepath.Dir(subvolume), fileflags.Unlock); err != nil {
 			return err
 		}
 	}

@@ -47,14 +47,18 @@ func Snapshot(ctx context.Context, run Runner, from, to string) error {
 func HasFlaggedCopies(snapshot string) bool { return readMark(snapshot) == markFlagged }
 
 func noteFlags(ctx context.Context, snapshot, nested string) error {
+	note := func() error { return withOpen(snapshot, func(top *os.File) error { return setMark(top, markFlagged) }) }
+	if isLocked(filepath.Dir(nested)) {
+		return note()
+	}
 	return walkFlagged(ctx, nested, func(_ string, isDir bool, flags fileflags.Flags) error {
 		if isDir {
 			flags &^= fileflags.NoCOW
 		}
-		if flags&(fileflags.Immutable|fileflags.Append|fileflags.NoCOW) == 0 {
+		if flags&(fileflags.Locks|fileflags.NoCOW) == 0 {
 			return nil
 		}
-		return cmp.Or(withOpen(snapshot, func(top *os.File) error { return setMark(top, markFlagged) }), fs.SkipAll)
+		return cmp.Or(note(), fs.SkipAll)
 	})
 }
 
@@ -67,6 +71,9 @@ func Clone(ctx context.Context, run Runner, from, to string) error {
 	return restoreMarked(ctx, run, to)
 }
 
+// maxAttempts limits the snapshots of a tree whose subvolumes keep changing.
+const maxAttempts = 5
+
 // snapshotTree takes writable snapshots of a subvolume and of those inside it. If there are any, it marks all.
 func snapshotTree(ctx context.Context, from, to string) error {
 	if !MayHaveNested(from) {
@@ -78,7 +85,16 @@ func snapshotTree(ctx context.Context, from, to string) error {
 	}
 	mount := os.NewFile(uintptr(fd), from)
 	defer mount.Close()
-	return withBeneath(mount, ".", func(top *os.File) error { return snapshotMarked(ctx, top, to) })
+	for attempt := 1; ; attempt++ {
+		err := withBeneath(mount, ".", func(top *os.File) error { return snapshotMarked(ctx, top, to) })
+		if err == nil {
+			return withOpen(to, fileflags.Unlock) // the caller renames it
+		}
+		// A running container has removed a subvolume meanwhile, or renamed it, so it cannot be left out.
+		if unlessGone(err) != nil || attempt == maxAttempts || Delete(ctx, to) != nil {
+			return err
+		}
+	}
 }
 
 func snapshotMarked(ctx context.Context, from *os.File, to string) error {
@@ -134,11 +150,15 @@ func withBeneath(root *os.File, name string, do func(*os.File) error) error {
 // Otherwise a running container could create a file with the same number in the same transaction,
 // and the next incremental stream would take the two for one file.
 func skipInodes(ctx context.Context, volume string, trees []string) error {
+	dir, err := findUnlockedDir(ctx, volume)
+	if dir == "" { // the container cannot create files either
+		return err
+	}
 	skipOne := func(_ string, _ fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
-		f, err := os.OpenFile(volume, unix.O_TMPFILE|os.O_WRONLY, 0o600)
+		f, err := os.OpenFile(dir, unix.O_TMPFILE|os.O_WRONLY, 0o600)
 		if err != nil {
 			return err
 		}
@@ -150,6 +170,29 @@ func skipInodes(ctx context.Context, volume string, trees []string) error {
 		}
 	}
 	return Sync(volume)
+}
+
+// findUnlockedDir returns a directory of a subvolume itself that is neither immutable nor append-only, or "".
+func findUnlockedDir(ctx context.Context, subvolume string) (found string, err error) {
+	if !isLocked(subvolume) {
+		return subvolume, nil
+	}
+	err = walkDirs(ctx, subvolume, func(path string, inode uint64) error {
+		switch {
+		case inode == RootInode, inode == placeholderInode:
+			return fs.SkipDir
+		case isLocked(path):
+			return nil
+		}
+		found = path
+		return fs.SkipAll
+	})
+	return found, err
+}
+
+func isLocked(dir string) bool {
+	var x unix.Statx_t
+	return unix.Statx(unix.AT_FDCWD, dir, 0, 0, &x) == nil && x.Attributes&(unix.STATX_ATTR_IMMUTABLE|unix.STATX_ATTR_APPEND) != 0
 }
 
 // CheckRollback refuses to delete the files of a nested subvolume that a snapshot has left out, as one

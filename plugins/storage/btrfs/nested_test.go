@@ -174,3 +174,25 @@ func TestARollbackKeepsFilesThatItsSnapshotLeftOut(t *testing.T) {
 	d.sh(nest) // beside the placeholder
 	d.must(d.p.Snapshot(ctx, d.c, d.v, "one"))
 }
+
+func TestLockedDirectoriesAroundANestedSubvolume(t *testing.T) {
+	for _, flags := range []string{"+i t", "+a t", "+i t/s", "+a t/s", "+i . t t/s t/s/inner"} {
+		t.Run(strings.NewReplacer("/", "-", "+", "").Replace(flags), func(t *testing.T) {
+			d, ctx := filledDirectory(t, "mkdir t u; btrfs -q subvolume create t/s; btrfs -q subvolume create t/s/inner; echo x >t/s/f; chattr "+flags), t.Context()
+			const list = listAll + "; lsattr -d t t/s t/s/inner"
+			want := d.sh(list)
+			d.must(d.p.Snapshot(ctx, d.c, d.v, "one"))
+			d.shows(list, want)
+			clone := d.named(d.p.Clone(ctx, d.c, d.v, storage.Request{VMID: 101}, "one"))
+			clone.shows(list, want)
+			target := newDirectory(t)
+			d.sendTo(target, storage.Stream{Format: "btrfs", Snapshot: "one"})
+			target.shows(listAll, d.sh(listAll))
+			d.must(d.p.Free(ctx, d.c, clone.v))
+			d.must(d.p.Free(ctx, d.c, d.v))
+			if left, _ := filepath.Glob(filepath.Join(d.c.Path(), "images/*/*")); len(left) > 0 {
+				t.Errorf("left behind: %v", left)
+			}
+		})
+	}
+}
