@@ -52,14 +52,14 @@ func setMark(dir *os.File, mark string) error {
 }
 
 func removeMark(path string) error {
-	if err := whileUnlocked(path, func() error { return unix.Lremovexattr(path, markName) }); err != nil {
+	if err := WhileUnlocked(path, func() error { return unix.Lremovexattr(path, markName) }); err != nil {
 		return &fs.PathError{Op: "removexattr", Path: path, Err: err}
 	}
 	return nil
 }
 
-// whileUnlocked is for directories of a copy only: a crash would leave the flags cleared.
-func whileUnlocked(dir string, do func() error) error {
+// WhileUnlocked calls do while a directory is neither immutable nor append-only. A crash leaves it so.
+func WhileUnlocked(dir string, do func() error) error {
 	return withOpen(dir, func(f *os.File) error { return fileflags.WhileUnlocked(f, do) })
 }
 
@@ -141,7 +141,7 @@ func toSubvolume(ctx context.Context, run Runner, path string) error {
 func replace(ctx context.Context, run Runner, path string, create func() error, remove func(old string) error) error {
 	return keepingTime(filepath.Dir(path), func() error {
 		old := filepath.Join(filepath.Dir(path), "."+rand.Text())
-		if err := whileUnlocked(path, func() error { return os.Rename(path, old) }); err != nil {
+		if err := WhileUnlocked(path, func() error { return os.Rename(path, old) }); err != nil {
 			return err
 		}
 		if err := create(); err != nil {
@@ -160,7 +160,7 @@ func keepingTime(dir string, change func() error) error {
 	if err != nil {
 		return err
 	}
-	return whileUnlocked(dir, func() error { return cmp.Or(change(), os.Chtimes(dir, time.Time{}, info.ModTime())) })
+	return WhileUnlocked(dir, func() error { return cmp.Or(change(), os.Chtimes(dir, time.Time{}, info.ModTime())) })
 }
 
 // reflinkTree fills an empty directory with copies that share their data with the originals. It adds

@@ -369,7 +369,7 @@ func (p Plugin) move(c *storage.Config, v storage.Volume, to string) error {
 			return err
 		}
 	}
-	if err := os.Rename(from, to); err != nil {
+	if err := subvolumes.WhileUnlocked(from, func() error { return os.Rename(from, to) }); err != nil {
 		return err
 	}
 	_ = os.Remove(filepath.Dir(from)) // succeeds once the guest has no more volumes
@@ -394,5 +394,6 @@ func moveSnapshot(from, to string) error {
 
 // exchange swaps what is at two paths, with no moment in which one is missing.
 func exchange(a, b string) error {
-	return unix.Renameat2(unix.AT_FDCWD, a, unix.AT_FDCWD, b, unix.RENAME_EXCHANGE)
+	rename := func() error { return unix.Renameat2(unix.AT_FDCWD, a, unix.AT_FDCWD, b, unix.RENAME_EXCHANGE) }
+	return subvolumes.WhileUnlocked(a, func() error { return subvolumes.WhileUnlocked(b, rename) })
 }

@@ -196,3 +196,17 @@ func TestLockedDirectoriesAroundANestedSubvolume(t *testing.T) {
 		})
 	}
 }
+
+func TestAnImmutableVolumeIsRolledBackAndBecomesABase(t *testing.T) {
+	d, ctx := filledDirectory(t, "echo old >file; chattr +i ."), t.Context()
+	const list = "cat file; lsattr -d ."
+	want := d.sh(list)
+	d.must(d.p.Snapshot(ctx, d.c, d.v, "one"))
+	d.sh("echo new >file")
+	d.must(d.p.Rollback(ctx, d.c, d.v, "one"))
+	d.shows(list, want)
+	d.must(d.p.DeleteSnapshot(ctx, d.c, d.v, "one"))
+	base := d.named(d.p.CreateBase(ctx, d.c, d.v))
+	base.shows(list, want)
+	d.must(d.p.Free(ctx, d.c, base.v))
+}

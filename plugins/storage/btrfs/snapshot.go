@@ -48,7 +48,7 @@ func (p Plugin) DeleteSnapshot(ctx context.Context, c *storage.Config, v storage
 	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
 		return removeStage(ctx, stageOf(path)) // left by an agent that was killed
 	}
-	return p.btrfs(ctx, "subvolume", "delete", path)
+	return subvolumes.Delete(ctx, path)
 }
 
 // RollbackPossible refuses a state that does not exist. Newer states are never in the way.
