@@ -181,3 +181,30 @@ func TestABackupThatDidNotBootDisplacesNoOtherAfterARenumbering(t *testing.T) {
 		t.Errorf("got %+v and %v, want the older backup kept", got, err)
 	}
 }
+
+func TestAFailedBackupDisplacesNoOtherAfterItsGuestIsDestroyed(t *testing.T) {
+	t.Parallel()
+	s, ctx := newScene(t), t.Context()
+	name, err := series.ForNewBackup(ctx, s.Tree, 100)
+	s.must(err)
+	backups := []storage.Candidate{
+		{ID: "vzdump-lxc-100-2020_01_01-00_00_00.tar", VMID: 100, Created: 1577836800, Series: name},
+		{ID: "vzdump-lxc-100-2020_01_02-00_00_00.tar", VMID: 100, Created: 1577923200, Series: name},
+	}
+	expectRemoved := func(when string, want int) {
+		t.Helper()
+		marked, err := prune.MarksIn(s.Tree, backups, storage.Retention{"keep-last": 1}, "", 0)
+		s.must(err)
+		if removed := slices.DeleteFunc(marked, func(b storage.Candidate) bool { return b.Mark == storage.Keep }); len(removed) != want {
+			t.Errorf("%s: got %+v to remove, want %d", when, removed, want)
+		}
+	}
+	s.must(series.NoteBootTest(ctx, s.Tree, 100, backups[1].Created, false))
+	s.must(inventory.Forget(ctx, s.Tree, 100))
+	expectRemoved("after the destroy", 0)
+	_, err = series.Continue(ctx, s.Tree, 100, name)
+	s.must(err)
+	expectRemoved("after a restore", 0)
+	s.must(series.NoteBootTest(ctx, s.Tree, 100, backups[1].Created, true))
+	expectRemoved("after the backup has booted", 1)
+}

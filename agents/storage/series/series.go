@@ -65,8 +65,10 @@ func Present(tree string, vmid uint32) (Guest, error) {
 	if _, exists, err := view.Dir(tree).Locate(vmid); err != nil || !exists {
 		return Guest{}, err // the record of a removed guest stays for a while
 	}
-	r, err := inventory.Load(tree, vmid)
-	return Guest{Exists: true, Series: ofRecord(r), Unbootable: r.Backups.Unbootable}, err
+	r, e1 := inventory.Load(tree, vmid)
+	failed, e2 := readFailed(tree)
+	name := ofRecord(r)
+	return Guest{Exists: true, Series: name, Unbootable: append(failed[name], r.Backups.Unbootable...)}, errors.Join(e1, e2)
 }
 
 func ofRecord(r inventory.Record) string {
@@ -139,9 +141,13 @@ func otherOwner(v *view.View, vmid uint32, series string) (string, error) {
 	return "", err
 }
 
-// Unbootable returns Guest.Unbootable by series, whatever VMID its guest has now, and also if that is in the trash.
+// Unbootable returns Guest.Unbootable by series, whatever VMID its guest has now, and also if that is in the trash or destroyed.
 func Unbootable(tree string) (map[string][]int64, error) {
-	v, all := view.Dir(tree), map[string][]int64{}
+	all, err := readFailed(tree)
+	if err != nil {
+		return nil, err
+	}
+	v := view.Dir(tree)
 	owners, err := recordOwners(v)
 	for path := range owners {
 		r, e := inventory.ReadFile(v, path)
@@ -181,13 +187,17 @@ func NoteBootTest(ctx context.Context, tree string, vmid uint32, created int64, 
 	if err != nil || !g.Exists || slices.Contains(g.Unbootable, created) != hasBooted {
 		return err
 	}
-	return inventory.Update(ctx, tree, vmid, func(r *inventory.Record) {
+	err = inventory.Update(ctx, tree, vmid, func(r *inventory.Record) {
 		all := slices.DeleteFunc(r.Backups.Unbootable, func(other int64) bool { return other == created })
 		if !hasBooted {
 			all = append(all, created)
 		}
 		r.Backups.Unbootable = all[max(0, len(all)-maxUnbootable):]
 	})
+	if err != nil || g.Series == "" {
+		return err
+	}
+	return setFailed(ctx, tree, failedBackup{g.Series, created}, !hasBooted)
 }
 
 // labelFormat is the number of the format of a label.

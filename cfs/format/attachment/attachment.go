@@ -42,6 +42,9 @@ const ReplicationDir = "priv/replication"
 // BaselineDir holds what the last backup of each guest has seen of its volumes.
 const BaselineDir = "priv/backup-baselines"
 
+// FailedBackups lists the backups that must not displace others. It names no VMID.
+const FailedBackups = "priv/failed-backups"
+
 var records = []Record{
 	{Pattern: inventoryfile.Dir + "/*", TrashEnding: InventoryEnding},
 	{Pattern: ReplicationDir + "/*", TrashEnding: ReplicasEnding, renameNode: renameInReplicas},
