@@ -351,6 +351,7 @@ func TestWhyAContainerCannotStart(t *testing.T) {
 		n.await(want)
 	}
 	n.await("state: failed")
+	root = n.busybox("other", true)               // the agent keeps trying to start the first one
 	n.must(os.Chown(root, 200000, 200000))        // one directory is no reason to refuse
 	n.must(os.Chown(root+"/etc", 101000, 101000)) // nor is a user of the container
 	n.conf("unprivileged: 1\nrootfs: " + root + "\n")
