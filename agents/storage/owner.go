@@ -224,7 +224,8 @@ func (c Catalog) mayRemove(u usage) error {
 			}
 		}
 	}
-	for _, g := range u.open {
+	if len(u.open) > 0 {
+		g := u.open[0]
 		if g.isOutOfSight {
 			return refuse("container %d runs and may still have it mounted; free it on node %s, which can check that", g.VMID, g.Node)
 		}
