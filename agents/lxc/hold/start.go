@@ -71,7 +71,7 @@ func unshareMounts() error {
 	if err := unix.Unshare(unix.CLONE_NEWNS | unix.CLONE_FS); err != nil {
 		return fmt.Errorf("cannot create a private mount namespace: %w", err)
 	}
-	// What the node unmounts goes here too, what is mounted here is nobody else's.
+	// The node's unmounts propagate into this namespace, but mounts made here do not reach the node.
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
 		return fmt.Errorf("cannot create a private mount namespace: %w", err)
 	}

@@ -160,7 +160,7 @@ func (p Plugin) Clone(ctx context.Context, c *storage.Config, v storage.Volume, 
 	if err != nil {
 		return "", err
 	}
-	// Under its own name from the beginning: what a crash leaves is found by it.
+	// The clone is created under its final name, so that the repair finds it after a crash.
 	if err := subvolumes.Clone(ctx, p.Run, from, to); err != nil {
 		if !errors.Is(err, fs.ErrExist) { // else it is not ours
 			err = errors.Join(err, removeStage(ctx, to))
