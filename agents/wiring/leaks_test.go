@@ -194,7 +194,7 @@ func TestHistoryStartsWithTheGuest(t *testing.T) {
 	d.people.Put("nodes/n1/lxc/100.conf", "#earlier\narch: amd64\n")
 	d.must(os.Remove(at("nodes/n1/lxc/100.conf")))
 
-	d.people.Put("user.cfg", string(people)) // the permissions went with the earlier guest
+	d.people.Put("user.cfg", string(people)+"# for any guest with VMID 100\n") // the permissions went with the earlier guest
 	d.people.Put(example, "memory: 301\n")
 	d.people.Put(rules, "#later\n")
 	d.people.Put(power, "stopped\n")
@@ -235,5 +235,19 @@ func TestHistoryStartsWithTheGuest(t *testing.T) {
 	}
 	if want := []string{example, rules, power, example, power}; fmt.Sprint(paths) != fmt.Sprint(want) {
 		t.Errorf("events of creation: got %v, want %v", paths, want)
+	}
+}
+
+func TestAGuestThatReturnsFromTheTrashGetsNoRightsOfAnEarlierOne(t *testing.T) {
+	d := newDesk(t)
+	path, people := filepath.Join(d.tree, example), d.people.Read("user.cfg")
+	d.people.Put("nodes/n1/lxc/100.conf", "arch: amd64\n")
+	d.must(os.Remove(filepath.Join(d.tree, "nodes/n1/lxc/100.conf")))
+	d.people.Put(example, "memory: 301\n")
+	d.people.Put("user.cfg", people)
+	d.must(os.Rename(path, path+".bak")) // as an editor saves
+	d.people.Put(example, "memory: 302\n")
+	if status, body := d.use(resttest.Ann, "GET history", "path", example); status != http.StatusForbidden {
+		t.Errorf("got %d %s, want 403", status, body)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"etcpve/cfs/command"
 	"etcpve/cfs/format/kept"
+	"etcpve/cfs/format/trash"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -35,7 +36,12 @@ func (k *Keeper) recordLeavingGuest(c *command.Command) {
 	defer k.mu.Unlock()
 	err := k.editRecords(func(r *kept.Records) {
 		// It counts as replaced at once: rights on a free VMID let their holder create the next guest.
-		one := &kept.Record{Object: guest, Deleted: now, Replaced: now, Final: kept.Digest(users)}
+		one := &kept.Record{Object: guest, Deleted: now, Replaced: now, Final: kept.Digest(users), Trash: k.newTrashEntry(g.VMID)}
+		for _, earlier := range r.List {
+			if earlier.Object == guest && earlier.Trash == one.Trash { // that entry is gone, and its name is used again
+				earlier.Trash = ""
+			}
+		}
 		for _, e := range entries {
 			hasIt := func(earlier *kept.Record) bool {
 				return earlier.Object == guest && slices.Contains(earlier.Members, string(e))
@@ -51,6 +57,17 @@ func (k *Keeper) recordLeavingGuest(c *command.Command) {
 	if err != nil { // deleting must stay a way out of a full tree
 		k.Log.Warn("cannot record the permissions of a removed guest", "vmid", g.VMID, "err", err)
 	}
+}
+
+// newTrashEntry returns the name of the entry that was added for a guest whose file is about to go, or "".
+func (k *Keeper) newTrashEntry(vmid uint32) string {
+	all, _ := trash.Bin{View: view.New(k.Tree.FS())}.Entries(vmid) // without a name, the record outlasts a return
+	for _, e := range slices.Backward(all) {
+		if e.State == trash.InPlace && e.Reason != trash.VolumeRemoved {
+			return e.Name
+		}
+	}
+	return ""
 }
 
 // recordGuestEntries holds back the entries of removed guests that a save of user.cfg brings back,

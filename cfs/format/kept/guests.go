@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"etcpve/cfs/layout"
 )
@@ -71,14 +70,9 @@ func (r *Records) ConfirmForGuests(entries map[Entry]bool) {
 	})
 }
 
-// ForgetRemoval drops the record of a guest that has come back. The record is dated at the time of
-// the guest's trash entry, or a moment later.
-func (r *Records) ForgetRemoval(vmid uint32, trashed time.Time) {
+// ForgetRemoval drops the record of a guest that has returned from a trash entry. Those of other
+// guests with its VMID stay.
+func (r *Records) ForgetRemoval(vmid uint32, entry string) {
 	guest := GuestWith(vmid)
-	for i, one := range slices.Backward(r.List) {
-		if one.Object == guest && one.Deleted >= trashed.Unix() && one.Deleted <= trashed.Add(Grace).Unix() {
-			r.List = slices.Delete(r.List, i, i+1)
-			return
-		}
-	}
+	r.List = slices.DeleteFunc(r.List, func(one *Record) bool { return one.Object == guest && one.Trash == entry })
 }

@@ -37,6 +37,9 @@ type Record struct {
 	// Final takes the place of Version once a tool has declared that the name goes to a new object.
 	Final string `json:"final,omitempty"`
 
+	// Trash names the entry from which a guest may return.
+	Trash string `json:"trash,omitempty"`
+
 	// Members are as in Definition. Unknown is set if the object was gone before records were kept.
 	// Those of a guest are the entries that it has had, and its Entries those of them that have come back.
 	Members []string `json:"members,omitempty"`

@@ -188,7 +188,7 @@ func (b Bin) Complete(e Entry) error {
 			return err
 		}
 	}
-	if err := b.editAccessRecords(e.VMID, func(r *kept.Records) { r.ForgetRemoval(e.VMID, e.Time) }); err != nil {
+	if err := b.editAccessRecords(e.VMID, func(r *kept.Records) { r.ForgetRemoval(e.VMID, e.Name) }); err != nil {
 		return err
 	}
 	return b.Forget(e)
