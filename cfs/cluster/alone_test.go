@@ -74,7 +74,7 @@ func TestAMembersDatabaseOnANewMachineGoesOnAlone(t *testing.T) {
 	c.start() // as node 1, which it is not
 	c.eventually("saying what is wrong", func() bool { return strings.Contains(c.cluster.Report().Estranged, "is missing") })
 	restarted := make(chan bool, 1)
-	c.cluster.config.Restart.AsSingleNode = func() { restarted <- true }
+	c.cluster.config.Restart.AsSingleNode = func(bool) { restarted <- true }
 	if _, err := c.cluster.Verbs()["survive"](context.Background(), json.RawMessage("1")); err != nil {
 		t.Fatal(err)
 	}

@@ -64,10 +64,10 @@ func setInSections(text, key, value string, exceptTypes ...string) (string, erro
 	return d.String(), nil
 }
 
-// PrepareSeparation makes the SeparationEdits on a node in local mode.
-// They last only if the node leaves the cluster, like any other change of local mode.
+// PrepareSeparation makes the SeparationEdits. In local mode they last only if the node leaves the
+// cluster, like any other change.
 func (c *Cluster) PrepareSeparation(ctx context.Context) (failed error) {
-	if d, _, _ := c.config.Home.Definition(); len(d.Nodes) < 2 {
+	if d, _, _ := c.config.Home.Definition(); c.config.Local && len(d.Nodes) < 2 {
 		return nil
 	}
 	for _, edit := range SeparationEdits {
@@ -77,7 +77,7 @@ func (c *Cluster) PrepareSeparation(ctx context.Context) (failed error) {
 		}
 		text, err := edit.Apply(string(e.Data))
 		if err == nil && text != string(e.Data) {
-			c.log.Warn("local mode: a file is changed", "path", edit.File, "reason", edit.Notice)
+			c.log.Warn("a file is changed to separate this node", "path", edit.File, "reason", edit.Notice)
 			err = c.put(ctx, &command.Command{Path: edit.File, Data: []byte(text), Expect: e.Version})
 		}
 		if err != nil {

@@ -19,8 +19,8 @@ import (
 
 // A Restart makes the daemon start again, after the answer.
 type Restart struct {
-	Empty        func() // with an empty tree, to be filled by the cluster
-	AsSingleNode func() // with its tree, as a group of one
+	Empty        func()                // with an empty tree, to be filled by the cluster
+	AsSingleNode func(wasRemoved bool) // with its tree, as a group of one
 }
 
 // Verbs returns what pvecm may ask of the cluster through the local socket.
@@ -28,9 +28,10 @@ func (c *Cluster) Verbs() map[string]control.Verb {
 	restart := c.config.Restart
 	return map[string]control.Verb{
 		"create": verb(func(ctx context.Context, f Founding) (any, error) {
+			wasRemoved := c.isRemoved()
 			anew, err := c.Create(ctx, f)
 			if err == nil && anew {
-				restart.AsSingleNode()
+				restart.AsSingleNode(wasRemoved)
 			}
 			return anew, err
 		}),
@@ -63,6 +64,7 @@ func (c *Cluster) Verbs() map[string]control.Verb {
 		}),
 		"expect": verb(func(ctx context.Context, expected uint32) (any, error) { return nil, c.Expect(ctx, expected) }),
 		"survive": verb(func(ctx context.Context, expected uint32) (any, error) {
+			wasRemoved := c.isRemoved()
 			survive := func() error { return c.Survive(ctx, expected) }
 			if c.estranged() != "" {
 				survive = func() error { return c.standAlone(ctx) }
@@ -70,7 +72,7 @@ func (c *Cluster) Verbs() map[string]control.Verb {
 			if err := survive(); err != nil {
 				return nil, err
 			}
-			restart.AsSingleNode()
+			restart.AsSingleNode(wasRemoved)
 			return nil, nil
 		}),
 	}

@@ -149,7 +149,7 @@ func (d *daemon) start(ctx context.Context, level *slog.LevelVar) (err error) {
 			return err
 		}
 	}
-	if d.o.local {
+	if d.o.local || d.o.wasRemoved {
 		d.prepareSeparation(ctx)
 	}
 	if d.o.witness {

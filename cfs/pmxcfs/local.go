@@ -51,12 +51,12 @@ func (d *daemon) settleLocal() error {
 	return nil
 }
 
-// prepareSeparation runs before the agents see the tree. A failure does not stop local mode, which is for repairs.
+// prepareSeparation runs before the agents see the tree. A failure does not stop the mount, which a repair needs.
 func (d *daemon) prepareSeparation(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	if err := d.cluster.PrepareSeparation(ctx); err != nil {
-		d.log.Error("local mode: this node may act on the guests or backups of its cluster", "err", err)
+		d.log.Error("this node may act on the guests or backups of its cluster", "err", err)
 	}
 }
 

@@ -72,6 +72,7 @@ func exit(err error) {
 type options struct {
 	foreground, debug, local bool
 	singleNode               bool   // the group is to be one of this node alone
+	wasRemoved               bool   // and its former cluster goes on
 	witness                  bool   // vote, and mount nothing
 	recover                  bool   // make what is whole of the database a new one, and end
 	restore                  string // a backup to make the database from, and end
@@ -157,7 +158,7 @@ func foreground(o options) error {
 	err := run(ctx, o, log, level, ready)
 	for (errors.Is(err, errRejoin) || errors.Is(err, errAlone) || errors.Is(err, errRestored)) && ctx.Err() == nil {
 		log.Info("restarting", "node", o.node, "err", err)
-		o.singleNode = errors.Is(err, errAlone)
+		o.singleNode, o.wasRemoved = errors.Is(err, errAlone), errors.Is(err, errSeparated)
 		err = run(ctx, o, log, level, ready)
 	}
 	if err != nil && mounted { // before that, the terminal is told, and once

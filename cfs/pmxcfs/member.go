@@ -38,6 +38,17 @@ var errRejoin = errors.New("rejoin with the files of the cluster")
 // errAlone ends a run after which the daemon goes on as a group of one.
 var errAlone = errors.New("continue as a single node")
 
+// errSeparated is errAlone for a node whose former cluster goes on without it.
+var errSeparated = fmt.Errorf("removed from the cluster: %w", errAlone)
+
+func (d *daemon) restartAlone(wasRemoved bool) {
+	if wasRemoved {
+		d.failed(errSeparated)
+	} else {
+		d.failed(errAlone)
+	}
+}
+
 func (d *daemon) home() home.Home {
 	return home.Home(filepath.Join(filepath.Dir(d.o.database), "cluster"))
 }
@@ -92,7 +103,7 @@ func (d *daemon) prepareCluster(id uint32, member bool) (err error) {
 		Tree: d.tree, Store: d.status, Log: d.clusterLog, Now: time.Now, Logger: d.log, Witness: d.o.witness, Local: d.o.local,
 		HasBatches: d.db.HasBatches,
 		Password:   func(ctx context.Context, password string) error { return join.CheckPassword(ctx, "root", password) },
-		Restart:    cluster.Restart{Empty: func() { d.failed(errRejoin) }, AsSingleNode: func() { d.failed(errAlone) }},
+		Restart:    cluster.Restart{Empty: func() { d.failed(errRejoin) }, AsSingleNode: d.restartAlone},
 	})
 	if err == nil {
 		d.status.OnSet(d.cluster.Tell)

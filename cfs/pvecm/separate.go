@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"etcpve/cfs/cluster"
+	"etcpve/cfs/control"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/draft"
 )
@@ -36,8 +37,23 @@ func (p mountedTree) checkRemovable(r cluster.Report, node string) error {
 		node, strings.Join(slices.Sorted(maps.Keys(services)), ", "))
 }
 
-// prepareSeparation keeps a node that has left its cluster from starting that cluster's guests and pruning its backups.
-func (p mountedTree) prepareSeparation(out io.Writer) (failed error) {
+// filesToSeparate returns the files that a separation will change, so that the user can be told afterwards.
+func (d *daemon) filesToSeparate(r cluster.Report) (files []string) {
+	if !r.Removed || d.socket != control.Path {
+		return nil
+	}
+	for _, edit := range cluster.SeparationEdits {
+		old, _ := view.Dir(defaultMount).Text(edit.File) // finishSeparation reports errors
+		if text, err := edit.Apply(old); err == nil && text != old {
+			files = append(files, edit.File)
+		}
+	}
+	return files
+}
+
+// finishSeparation reports the edits that keep a node from starting its former cluster's guests and
+// pruning its backups. It makes those that the daemon has failed to make.
+func (p mountedTree) finishSeparation(out io.Writer, expected []string) (failed error) {
 	for _, edit := range cluster.SeparationEdits {
 		hasChanged := false
 		err := draft.Edit(context.Background(), p.path(edit.File), 0o640, func(old string) (string, error) {
@@ -47,7 +63,7 @@ func (p mountedTree) prepareSeparation(out io.Writer) (failed error) {
 		})
 		if err != nil {
 			failed = errors.Join(failed, fmt.Errorf("%s: %s: %w", edit.Remedy, edit.File, err))
-		} else if hasChanged {
+		} else if hasChanged || slices.Contains(expected, edit.File) {
 			fmt.Fprintln(out, edit.Notice)
 		}
 	}

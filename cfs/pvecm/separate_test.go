@@ -74,7 +74,7 @@ func TestAnOnlineNodeWithHAResourcesIsNotRemoved(t *testing.T) {
 
 func TestASeparatedNodeIgnoresAllHAResources(t *testing.T) {
 	p := mountedTree{mount: plant(t, map[string]string{"ha/resources.cfg": "vm: 100\n\nct: 101\n\tstate started\n"})}
-	err := p.prepareSeparation(io.Discard)
+	err := p.finishSeparation(io.Discard, nil)
 	got, _ := os.ReadFile(p.path("ha/resources.cfg"))
 	if want := "vm: 100\n\tstate ignored\n\nct: 101\n\tstate ignored\n"; err != nil || string(got) != want {
 		t.Errorf("got %q, %v, want %q", got, err, want)
@@ -89,7 +89,7 @@ func TestASeparatedNodeDisablesTheJobsThatWriteOrDeleteBackups(t *testing.T) {
 		{"vzdump.cron", "# vzdump\n@daily root vzdump 100 | logger\n", "# vzdump\n@daily root #vzdump 100 | logger\n"},
 	} {
 		p, out := mountedTree{mount: plant(t, map[string]string{c.file: c.text})}, new(strings.Builder)
-		err := p.prepareSeparation(out)
+		err := p.finishSeparation(out, nil)
 		got, _ := os.ReadFile(p.path(c.file))
 		if err != nil || string(got) != c.want || !strings.Contains(out.String(), c.file+" are now disabled") {
 			t.Errorf("got %q, the output %q and %v, want %q and a notice", got, out, err, c.want)
