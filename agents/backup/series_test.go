@@ -208,3 +208,16 @@ func TestAFailedBackupDisplacesNoOtherAfterItsGuestIsDestroyed(t *testing.T) {
 	s.must(series.NoteBootTest(ctx, s.Tree, 100, backups[1].Created, true))
 	expectRemoved("after the backup has booted", 1)
 }
+
+func TestADamagedListOfFailedBackupsStopsOnlyPruning(t *testing.T) {
+	t.Parallel()
+	s := newScene(t)
+	s.must(os.MkdirAll(filepath.Join(s.Tree, "priv"), 0o700))
+	s.must(os.WriteFile(filepath.Join(s.Tree, "priv/failed-backups"), []byte("{"), 0o600))
+	name, err := series.ForNewBackup(t.Context(), s.Tree, 100)
+	s.must(err)
+	backups := []storage.Candidate{{ID: "vzdump-lxc-100-2020_01_01-00_00_00.tar", VMID: 100, Created: 1577836800, Series: name}}
+	if _, err := prune.MarksIn(s.Tree, backups, storage.Retention{"keep-last": 1}, "", 0); err == nil || !strings.Contains(err.Error(), "priv/failed-backups") {
+		t.Errorf("got %v, want an error that names the file", err)
+	}
+}

@@ -69,18 +69,21 @@ func seriesToJoin(later []string, created int64) string {
 // MarksIn is Marks with what a cluster knows: backups that are dated in the future or have failed a
 // boot test displace no others, and a vmid means the guest that has it now, if there is one.
 func MarksIn(tree string, backups []storage.Candidate, keep storage.Retention, kind string, vmid uint32) ([]storage.Candidate, error) {
-	backups, guests := slices.Clone(backups), map[uint32]series.Guest{}
+	backups, guests, failed := slices.Clone(backups), map[uint32]series.Guest{}, map[uint32][]int64{}
 	ofFormerGuests := sync.OnceValues(func() (map[string][]int64, error) { return series.Unbootable(tree) })
 	for i := range backups {
 		b := &backups[i]
 		if _, known := guests[b.VMID]; !known && b.VMID != 0 {
 			g, err := series.Present(tree, b.VMID)
+			if err == nil {
+				failed[b.VMID], err = g.Unbootable(tree)
+			}
 			if err != nil {
 				return nil, err
 			}
 			guests[b.VMID] = g
 		}
-		b.Damaged = b.Damaged || IsInFuture(b.Created) || slices.Contains(guests[b.VMID].Unbootable, b.Created)
+		b.Damaged = b.Damaged || IsInFuture(b.Created) || slices.Contains(failed[b.VMID], b.Created)
 		if g := guests[b.VMID]; series.Start(g.Series) > 0 && g.Owns(b.Series, b.Created) {
 			b.Series = g.Series // or one without a series would displace those of a former guest
 		}
@@ -110,7 +113,10 @@ func ServerCanDecide(ctx context.Context, c storage.Catalog, id string, vmid uin
 	}
 	for _, i := range all {
 		present, err := series.Present(c.Tree, i.VMID)
-		if err != nil || !present.Owns(i.Series, i.Created) || IsInFuture(i.Created) || slices.Contains(present.Unbootable, i.Created) {
+		if err != nil || !present.Owns(i.Series, i.Created) || IsInFuture(i.Created) {
+			return false, err
+		}
+		if failed, err := present.Unbootable(c.Tree); err != nil || slices.Contains(failed, i.Created) {
 			return false, err
 		}
 	}

@@ -30,9 +30,16 @@ import (
 
 // A Guest is the one that has a VMID now. It is zero if there is none.
 type Guest struct {
-	Exists     bool
-	Series     string  // "" until the guest has an identity
-	Unbootable []int64 // the times of its backups that have failed a boot test, or have a disk that had shrunk
+	Exists bool
+	Series string // "" until the guest has an identity
+
+	recordedFailures []int64
+}
+
+// Unbootable returns the times of the guest's backups that have failed a boot test, or have a disk that had shrunk.
+func (g Guest) Unbootable(tree string) ([]int64, error) {
+	failed, err := readFailed(tree)
+	return append(failed[g.Series], g.recordedFailures...), err
 }
 
 // Owns reports whether the backup of a series and a time counts as the guest's. One without a series
@@ -65,10 +72,8 @@ func Present(tree string, vmid uint32) (Guest, error) {
 	if _, exists, err := view.Dir(tree).Locate(vmid); err != nil || !exists {
 		return Guest{}, err // the record of a removed guest stays for a while
 	}
-	r, e1 := inventory.Load(tree, vmid)
-	failed, e2 := readFailed(tree)
-	name := ofRecord(r)
-	return Guest{Exists: true, Series: name, Unbootable: append(failed[name], r.Backups.Unbootable...)}, errors.Join(e1, e2)
+	r, err := inventory.Load(tree, vmid)
+	return Guest{Exists: true, Series: ofRecord(r), recordedFailures: r.Backups.Unbootable}, err
 }
 
 func ofRecord(r inventory.Record) string {
@@ -184,8 +189,12 @@ const maxUnbootable = 256
 // NoteBootTest records whether the backup of a time has booted, unless no guest has its VMID.
 func NoteBootTest(ctx context.Context, tree string, vmid uint32, created int64, hasBooted bool) error {
 	g, err := Present(tree, vmid)
-	if err != nil || !g.Exists || slices.Contains(g.Unbootable, created) != hasBooted {
+	if err != nil || !g.Exists {
 		return err
+	}
+	// If the cluster's list is damaged, the guest's record still gets the result.
+	if failed, err := g.Unbootable(tree); err == nil && slices.Contains(failed, created) != hasBooted {
+		return nil
 	}
 	err = inventory.Update(ctx, tree, vmid, func(r *inventory.Record) {
 		all := slices.DeleteFunc(r.Backups.Unbootable, func(other int64) bool { return other == created })
