@@ -15,6 +15,8 @@ import (
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/render"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
 )
 
 // pullTask is the type of task that copies backups from another datastore, as Proxmox Backup
@@ -83,6 +85,9 @@ func (d domain) runPull(ctx context.Context, r task.Request, log *task.Log) erro
 		return err
 	}
 	o.From = namespace
+	if source, _, err := d.Find(r.Params[keyFrom]); err == nil && !source.Shared() {
+		o.HasOtherSource = d.hasGuestLeft
+	}
 	to, namespace, err := d.depot(ctx, r.Params["storage"], r.User)
 	if err != nil {
 		return err
@@ -94,6 +99,16 @@ func (d domain) runPull(ctx context.Context, r task.Request, log *task.Log) erro
 		log.Printf("%d damaged copies repaired", count.Repaired)
 	}
 	return err
+}
+
+// hasGuestLeft reports whether the guest of a backup is no longer on this node.
+func (d domain) hasGuestLeft(s datastore.Snapshot) bool {
+	vmid, isVMID := layout.ParseVMID(s.ID)
+	if !isVMID || s.Type == "host" {
+		return false
+	}
+	g, _, err := view.Dir(d.Tree).Locate(vmid)
+	return err == nil && g.Node != d.Node
 }
 
 // keyCheck returns the rule for copies to a storage that has an encryption key. A bucket takes only what

@@ -31,6 +31,9 @@ type Options struct {
 	Wants    func(datastore.Snapshot) bool // nil for all
 	Say      func(format string, a ...any) // what becomes of each snapshot; warnings begin with "WARN: "
 
+	// HasOtherSource reports whether the target is expected to get later snapshots of a group from elsewhere.
+	HasOtherSource func(datastore.Snapshot) bool
+
 	Limit int64 // bytes per second that are fetched on average; 0 for no limit
 
 	// CheckKey gets the fingerprint of the key of a snapshot that is to be copied, or "" if it is not
@@ -104,7 +107,11 @@ func (o Options) warnOfBlockedGroups(originals, copies []datastore.Info, last ma
 	for n, i := range originals {
 		isNewest := n+1 == len(originals) || originals[n+1].Type != i.Type || originals[n+1].ID != i.ID
 		if later := last[i.Type+"/"+i.ID]; isNewest && later.After(i.Time) && !isCopied[i.String()] && o.wants(i.Snapshot) {
-			o.Say("WARN: %s, the newest backup of its group, is not copied: the target has a later one, of %s", i, later.UTC().Format(time.RFC3339))
+			level := "WARN: "
+			if o.HasOtherSource != nil && o.HasOtherSource(i.Snapshot) && !later.After(time.Now()) {
+				level = ""
+			}
+			o.Say(level+"%s, the newest backup of its group, is not copied: the target has a later one, of %s", i, later.UTC().Format(time.RFC3339))
 		}
 	}
 }

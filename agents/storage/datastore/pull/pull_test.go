@@ -255,9 +255,12 @@ func TestAPullWarnsOfAGroupThatALaterSnapshotBlocks(t *testing.T) {
 	keep(t, there, "100", 1, []byte("never copied"))
 	keep(t, here, "100", 9, []byte("later"))
 	keep(t, there, "101", 1, []byte("copied"))
+	keep(t, there, "102", 1, []byte("before a migration"))
+	keep(t, here, "102", 9, []byte("from another node"))
+	hasMigrated := func(s datastore.Snapshot) bool { return s.ID == "102" }
 	for range 2 {
 		var said string
-		_, err := pull.Run(t.Context(), there, here, pull.Options{Say: func(format string, args ...any) { said += fmt.Sprintf(format, args...) }})
+		_, err := pull.Run(t.Context(), there, here, pull.Options{HasOtherSource: hasMigrated, Say: func(format string, args ...any) { said += fmt.Sprintf(format, args...) }})
 		if err != nil || strings.Count(said, "WARN: ") != 1 || !strings.Contains(said, "WARN: ct/100/") {
 			t.Errorf("got %q and %v, want one warning, of ct/100", said, err)
 		}
