@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/guest/job"
 	"etcpve/agents/lxc/hold"
 	"etcpve/agents/storage"
+	"etcpve/agents/storage/subvolumes"
 )
 
 var _ job.Copier = Node{}
@@ -48,9 +49,11 @@ func (n Node) Copy(ctx context.Context, r storage.Copying, to string) error {
 		return n.copyFiles(ctx, r, hold.Mount{Key: to, Source: into}, from, hold.There, hold.Here)
 	}
 	disk := hold.Mount{Key: r.From, Source: from, Options: hold.ReadOnly(r.Snapshot != "")}
-	err = n.copyFiles(ctx, r, disk, into, hold.Here, hold.There)
+	if err := n.copyFiles(ctx, r, disk, into, hold.Here, hold.There); err != nil {
+		return err
+	}
 	_ = unix.Rmdir(filepath.Join(into, "lost+found")) // unless something was found
-	return err
+	return subvolumes.RemoveMarks(ctx, into)
 }
 
 // copyFiles copies between a disk, which is Here, and a directory, which is There. Nothing

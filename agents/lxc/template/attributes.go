@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"etcpve/agents/storage/datastore/pxar"
+	"etcpve/agents/storage/subvolumes"
 )
 
 // An entry is a file that was just made.
@@ -67,7 +68,7 @@ func (t *Target) setAttributes(e entry, m member) error {
 // to the node's kernel outside its user namespace.
 func (t *Target) setXattr(e entry, m member, name string, value []byte) (err error) {
 	switch {
-	case !pxar.KeepsXattr(name):
+	case !pxar.KeepsXattr(name), name == subvolumes.MarkName:
 		return nil
 	case name == "security.capability":
 		if value, err = t.mapCapabilities(value); err != nil {

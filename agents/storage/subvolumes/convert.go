@@ -26,7 +26,7 @@ type Runner interface {
 // The extended attribute of a directory that stands for a subvolume, and its values, which begin with
 // the number of their format. The top directory has it too, so that other trees need no search.
 const (
-	markName     = "user.etcpve.subvolume"
+	MarkName     = "user.etcpve.subvolume"
 	markWritable = "1 rw"
 	markReadOnly = "1 ro"
 	markFlagged  = "1 fl" // only on the top directory; see HasFlaggedCopies
@@ -44,7 +44,7 @@ func markLike(dir, subvolume *os.File) error {
 }
 
 func setMark(dir *os.File, mark string) error {
-	err := fileflags.WhileUnlocked(dir, func() error { return unix.Fsetxattr(int(dir.Fd()), markName, []byte(mark), 0) })
+	err := fileflags.WhileUnlocked(dir, func() error { return unix.Fsetxattr(int(dir.Fd()), MarkName, []byte(mark), 0) })
 	if err != nil {
 		return &fs.PathError{Op: "setxattr", Path: dir.Name(), Err: err}
 	}
@@ -52,7 +52,7 @@ func setMark(dir *os.File, mark string) error {
 }
 
 func removeMark(path string) error {
-	if err := WhileUnlocked(path, func() error { return unix.Lremovexattr(path, markName) }); err != nil {
+	if err := WhileUnlocked(path, func() error { return unix.Lremovexattr(path, MarkName) }); err != nil {
 		return &fs.PathError{Op: "removexattr", Path: path, Err: err}
 	}
 	return nil
@@ -66,7 +66,7 @@ func WhileUnlocked(dir string, do func() error) error {
 // readMark returns "" for a directory without a mark of a known format, which stays a directory.
 func readMark(path string) string {
 	value := make([]byte, len(markWritable))
-	_, err := unix.Lgetxattr(path, markName, value)
+	_, err := unix.Lgetxattr(path, MarkName, value)
 	if err != nil || !slices.Contains([]string{markWritable, markReadOnly, markFlagged}, string(value)) {
 		return ""
 	}
@@ -74,10 +74,10 @@ func readMark(path string) string {
 }
 
 // RestoreInCopy gives a new, file-by-file copy of a volume or snapshot the subvolumes of its source.
-// It does nothing unless the copy is a subvolume itself.
+// They stay plain directories unless the copy is a subvolume itself.
 func RestoreInCopy(ctx context.Context, run Runner, from, to string) error {
 	if onBtrfs, err := isOnBtrfs(to); !onBtrfs || inodeOf(to) != RootInode {
-		return err
+		return cmp.Or(err, RemoveMarks(ctx, to))
 	}
 	nested, err := Nested(ctx, from)
 	if err != nil {
@@ -97,6 +97,24 @@ func RestoreInCopy(ctx context.Context, run Runner, from, to string) error {
 		}
 	}
 	return restoreMarked(ctx, run, to)
+}
+
+// RemoveMarks is for a new copy whose directories stay plain. A mark left there would let a later
+// rollback on Btrfs make a subvolume of the directory, perhaps a read-only one.
+func RemoveMarks(ctx context.Context, root string) error {
+	if readMark(root) == "" {
+		return nil
+	}
+	err := walkDirs(ctx, root, func(path string, _ uint64) error {
+		if readMark(path) == "" {
+			return nil
+		}
+		return removeMark(path)
+	})
+	if err != nil {
+		return err
+	}
+	return removeMark(root)
 }
 
 // restoreMarked makes subvolumes of the marked directories in a tree that no container uses yet.

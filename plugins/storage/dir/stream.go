@@ -193,8 +193,10 @@ func (p Plugin) unpack(ctx context.Context, archive io.Reader, path string) erro
 // Unpack fills a directory from an archive.
 func (p Plugin) Unpack(ctx context.Context, archive io.Reader, path string) error {
 	argv := []string{"tar", "--numeric-owner", "--acls", "--xattrs", "--xattrs-include=user.*", "--xattrs-include=security.capability", "--sparse", "-C", path, "-xpf", "-"}
-	_, err := p.Run.Run(ctx, host.Command{Argv: argv, Input: archive})
-	return err
+	if _, err := p.Run.Run(ctx, host.Command{Argv: argv, Input: archive}); err != nil {
+		return err
+	}
+	return subvolumes.RemoveMarks(ctx, path)
 }
 
 // checkSelfContained refuses an image that takes content from another file. Export writes none,
