@@ -17,6 +17,7 @@ import (
 	"etcpve/agents/lxc/node"
 	"etcpve/agents/lxc/record"
 	"etcpve/agents/storage"
+	"etcpve/agents/storage/subvolumes"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
@@ -40,6 +41,7 @@ func PID(j job.Job) int {
 
 // Freeze flushes the file systems of volumes, and blocks writes to them while do runs. Reads go on.
 // A directory has no file system of its own, so beside other volumes it needs the processes frozen.
+// Alone, it needs that only while its nested subvolumes keep changing, and do is then called again.
 func Freeze(ctx context.Context, j job.Job, volumes []string, do func() error) error {
 	r, err := recordOf(j)
 	if err != nil {
@@ -74,6 +76,12 @@ func Freeze(ctx context.Context, j job.Job, volumes []string, do func() error) e
 		}
 		// The descriptor also works if the container ends meanwhile. Release reports a failure.
 		defer func() { _ = unix.IoctlSetInt(int(mount.Fd()), thaw, 0) }()
+	}
+	if err := do(); len(volumes) > 1 || !errors.Is(err, subvolumes.ErrChanging) {
+		return err
+	}
+	if err := freezeProcesses(ctx, j); err != nil {
+		return err
 	}
 	return do()
 }

@@ -21,7 +21,7 @@ type Source interface {
 	Snapshot(ctx context.Context, volume, name string) error
 	DeleteSnapshot(ctx context.Context, volume, name string) error
 	// Hold makes the snapshots that take creates show one moment. bases has the snapshot of each
-	// volume from which its changes are known.
+	// volume from which its changes are known. It may call take again after an error.
 	Hold(ctx context.Context, bases map[string]string, take func() error) error
 }
 
@@ -127,6 +127,9 @@ func (r Run) sync(ctx context.Context, now int64) error {
 	made := map[string]string{}
 	err = r.Source.Hold(ctx, bases, func() error {
 		for _, volume := range r.Volumes {
+			if made[volume] != "" { // Hold may try again after an error
+				continue
+			}
 			r.Say("create snapshot '%s' on %s", name, volume)
 			if err := r.Source.Snapshot(ctx, volume, name); err != nil {
 				return err

@@ -74,6 +74,9 @@ func Clone(ctx context.Context, run Runner, from, to string) error {
 // maxAttempts limits the snapshots of a tree whose subvolumes keep changing.
 const maxAttempts = 5
 
+// ErrChanging says that a snapshot will only succeed while the volume's container is frozen.
+var ErrChanging = errors.New("nested subvolumes keep being deleted or renamed")
+
 // snapshotTree takes writable snapshots of a subvolume and of those inside it. If there are any, it marks all.
 func snapshotTree(ctx context.Context, from, to string) error {
 	if !MayHaveNested(from) {
@@ -86,13 +89,13 @@ func snapshotTree(ctx context.Context, from, to string) error {
 	mount := os.NewFile(uintptr(fd), from)
 	defer mount.Close()
 	for attempt := 1; ; attempt++ {
-		err := withBeneath(mount, ".", func(top *os.File) error { return snapshotMarked(ctx, top, to) })
-		if err == nil {
+		switch err := withBeneath(mount, ".", func(top *os.File) error { return snapshotMarked(ctx, top, to) }); {
+		case err == nil:
 			return withOpen(to, fileflags.Unlock) // the caller renames it
-		}
-		// A running container has removed a subvolume meanwhile, or renamed it, so it cannot be left out.
-		if unlessGone(err) != nil || attempt == maxAttempts || Delete(ctx, to) != nil {
+		case unlessGone(err) != nil, Delete(ctx, to) != nil:
 			return err
+		case attempt == maxAttempts: // a missing subvolume may have been renamed, so it cannot be left out
+			return fmt.Errorf("%w: %w", ErrChanging, err)
 		}
 	}
 }
