@@ -8,7 +8,9 @@ import (
 
 	"etcpve/cfs/command"
 	"etcpve/cfs/format/backupcron"
+	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/section"
+	"etcpve/cfs/format/settings"
 )
 
 // A SeparationEdit keeps a node that leaves its cluster from acting on that cluster's guests or backups.
@@ -21,6 +23,11 @@ type SeparationEdit struct {
 
 // SeparationEdits are made in local mode, and when a removed node continues alone.
 var SeparationEdits = []SeparationEdit{
+	{ // first, or git would take the other edits back, or push them to the former cluster
+		File: definitions.GitOpsFile, Apply: withPlanMode,
+		Notice: "gitops.cfg now has 'mode: plan' on this node, because its former cluster follows the same repository",
+		Remedy: "this node may apply and change the repository of its former cluster; remove gitops.cfg at once",
+	},
 	{
 		File: "ha/resources.cfg", Apply: withResourcesIgnored,
 		Notice: "all HA resources are now 'ignored' on this node, because they may run in its former cluster",
@@ -40,6 +47,15 @@ const (
 	jobsNotice = " are now disabled on this node, because they could delete the backups of its former cluster; enable those that use this node's own storages"
 	jobsRemedy = "jobs on this node may delete the backups of its former cluster; disable them at once"
 )
+
+func withPlanMode(text string) (string, error) {
+	if text == "" {
+		return "", nil
+	}
+	d := settings.Parse(text)
+	err := d.Set("mode", "plan")
+	return d.String(), err
+}
 
 func withResourcesIgnored(text string) (string, error) {
 	return setInSections(text, "state", "ignored")

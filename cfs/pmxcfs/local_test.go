@@ -96,6 +96,10 @@ func TestBackupJobsAreDisabledByANodeThatLeavesInLocalMode(t *testing.T) {
 	checkEditOfLocalMode(t, "jobs.cfg", job, job+"\tenabled 0\n")
 }
 
+func TestGitIsNotFollowedByANodeThatLeavesInLocalMode(t *testing.T) {
+	checkEditOfLocalMode(t, "gitops.cfg", "mode: apply\nurl: /srv/git\n", "mode: plan\nurl: /srv/git\n")
+}
+
 // checkEditOfLocalMode expects local mode to edit a file, and that to last only if the node leaves its cluster.
 func checkEditOfLocalMode(t *testing.T, file, original, edited string) {
 	n := newNode(t)
