@@ -102,7 +102,10 @@ func change(fd int, set, unset Flags) error {
 }
 
 // Unlock clears the Locks of an open file or directory.
-func Unlock(f *os.File) error { return change(int(f.Fd()), 0, Locks) }
+func Unlock(f *os.File) error { return Remove(f, Locks) }
+
+// Remove clears flags of an open file or directory.
+func Remove(f *os.File, flags Flags) error { return change(int(f.Fd()), 0, flags) }
 
 // WhileUnlocked clears the Locks of an open file or directory, calls do, and sets them again.
 func WhileUnlocked(f *os.File, do func() error) error {

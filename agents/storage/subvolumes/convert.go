@@ -29,7 +29,6 @@ const (
 	MarkName     = "user.etcpve.subvolume"
 	markWritable = "1 rw"
 	markReadOnly = "1 ro"
-	markFlagged  = "1 fl" // only on the top directory; see HasFlaggedCopies
 )
 
 func markLike(dir, subvolume *os.File) error {
@@ -67,7 +66,7 @@ func WhileUnlocked(dir string, do func() error) error {
 func readMark(path string) string {
 	value := make([]byte, len(markWritable))
 	_, err := unix.Lgetxattr(path, MarkName, value)
-	if err != nil || !slices.Contains([]string{markWritable, markReadOnly, markFlagged}, string(value)) {
+	if err != nil || !slices.Contains([]string{markWritable, markReadOnly}, string(value)) {
 		return ""
 	}
 	return string(value)

@@ -1,7 +1,6 @@
 package subvolumes
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,32 +33,11 @@ func Snapshot(ctx context.Context, run Runner, from, to string) error {
 		return err
 	}
 	for _, path := range outermost {
-		if err := errors.Join(noteFlags(ctx, to, path), toDirectory(ctx, run, path)); err != nil {
+		if err := toDirectory(ctx, run, path); err != nil {
 			return err
 		}
 	}
 	return errors.Join(Sync(to), setReadOnlyAt(to, true))
-}
-
-// HasFlaggedCopies reports whether a flat snapshot cannot be the base of a stream back to where it was
-// taken. Each stream replaces the copied files with clones that have no flags, which Btrfs refuses
-// for immutable, append-only and no-COW files.
-func HasFlaggedCopies(snapshot string) bool { return readMark(snapshot) == markFlagged }
-
-func noteFlags(ctx context.Context, snapshot, nested string) error {
-	note := func() error { return withOpen(snapshot, func(top *os.File) error { return setMark(top, markFlagged) }) }
-	if isLocked(filepath.Dir(nested)) {
-		return note()
-	}
-	return walkFlagged(ctx, nested, func(_ string, isDir bool, flags fileflags.Flags) error {
-		if isDir {
-			flags &^= fileflags.NoCOW
-		}
-		if flags&(fileflags.Locks|fileflags.NoCOW) == 0 {
-			return nil
-		}
-		return cmp.Or(note(), fs.SkipAll)
-	})
 }
 
 // Clone creates a writable copy of a subvolume or of its flat snapshot, with the subvolumes inside it.

@@ -134,9 +134,9 @@ func TestStreamsCarryNestedSubvolumes(t *testing.T) {
 // The first snapshot is a plain one of Btrfs, with a placeholder for an empty subvolume.
 func TestNestedSubvolumesAreReplicatedBothWays(t *testing.T) {
 	for _, c := range []struct {
-		turnAt, fullAt int
-		then           string
-	}{{0, 0, ""}, {2, 2, ""}, {2, 2, "; chattr -i db/two"}, {2, 0, "; btrfs -q subvolume delete db"}} {
+		turnAt int
+		then   string
+	}{{0, ""}, {2, ""}, {2, "; chattr -i db/two"}, {2, "; btrfs -q subvolume delete db"}} {
 		d, target := filledDirectory(t, `btrfs -q subvolume create empty; btrfs -q subvolume snapshot -r . "$0@s0"`), newDirectory(t)
 		d.sendTo(target, storage.Stream{Format: "btrfs", Snapshot: "s0"})
 		for i, change := range []string{"test -e empty || btrfs -q subvolume create empty;" + nest + c.then, "echo more >>lib/layers/a/small; mkdir new", "mv lib/layers/a new; touch empty/file", "btrfs -q subvolume delete new/a"} {
@@ -146,10 +146,28 @@ func TestNestedSubvolumesAreReplicatedBothWays(t *testing.T) {
 			d.sh(change)
 			s := storage.Stream{Format: "btrfs", Base: fmt.Sprint("s", i), Snapshot: fmt.Sprint("s", i+1)}
 			d.must(d.p.Snapshot(t.Context(), d.c, d.v, s.Snapshot))
-			if length := d.sendTo(target, s); i > 0 && i != c.fullAt && length > 100<<10 {
+			if length := d.sendTo(target, s); i > 0 && length > 100<<10 {
 				t.Errorf("%s: sent %d bytes, want no unchanged data", change, length)
 			}
 			target.shows(listAll, d.sh(listAll))
+		}
+	}
+}
+
+func TestAStreamComesBackToFilesWithFlags(t *testing.T) {
+	for _, flags := range []string{"+i locked dir", "+a locked db/one", "+i . locked"} {
+		d, other := filledDirectory(t, "mkdir db dir; chattr +C db; seq 90000 >db/one; ln db/one link; echo 1 >locked; chattr "+flags), newDirectory(t)
+		d.must(d.p.Snapshot(t.Context(), d.c, d.v, "s0"))
+		d.sendTo(other, storage.Stream{Format: "btrfs", Snapshot: "s0"})
+		for i, change := range []string{"touch new", "echo 2 >>locked; touch dir/new; cp --reflink db/one copy", "cp --reflink copy db/two"} {
+			if i == 2 {
+				d, other = other, d
+			}
+			other.sh(change)
+			s := storage.Stream{Format: "btrfs", Base: fmt.Sprint("s", i), Snapshot: fmt.Sprint("s", i+1)}
+			d.must(other.p.Snapshot(t.Context(), other.c, other.v, s.Snapshot))
+			other.sendTo(d, s)
+			d.shows(listAll, other.sh(listAll))
 		}
 	}
 }

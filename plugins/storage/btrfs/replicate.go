@@ -89,7 +89,7 @@ func (p Plugin) ReceiveSnapshot(ctx context.Context, c *storage.Config, v storag
 		return fmt.Errorf("volume '%s' already exists", v.Name)
 	}
 	if base != "" {
-		if err := markReceived(path + "@" + base); err != nil {
+		if err := p.prepareBase(ctx, v, path, base); err != nil {
 			return err
 		}
 	}
@@ -118,12 +118,38 @@ func (p Plugin) ReceiveSnapshot(ctx context.Context, c *storage.Config, v storag
 	return subvolumes.Sync(filepath.Dir(path))
 }
 
+// prepareBase readies a snapshot for a stream that continues it. One that was made here may have
+// flags which the sender's copy lacks, and is then replaced by a copy without them.
+func (p Plugin) prepareBase(ctx context.Context, v storage.Volume, volume, name string) error {
+	base := volume + "@" + name
+	info, err := infoOf(base)
+	hasFlags := false
+	if isMadeHere := cmp.Or(info.ReceivedUUID, info.UUID) == info.UUID; err == nil && isMadeHere && v.Format == storage.Subvol {
+		hasFlags, err = subvolumes.HasBlockingFlags(ctx, base)
+	}
+	if err != nil {
+		return err
+	}
+	if !hasFlags {
+		return markReceived(base, info)
+	}
+	return p.staged(ctx, volume, func(stage string) error {
+		if err := subvolumes.CloneWithoutBlockingFlags(ctx, p.Run, base, stage); err != nil {
+			return err
+		}
+		if err := errors.Join(markReceived(stage, info), subvolumes.UnlockSnapshot(base)); err != nil {
+			return err
+		}
+		return exchange(stage, base)
+	})
+}
+
 // setReceived is BTRFS_IOC_SET_RECEIVED_SUBVOL.
 const setReceived = 0xc0c89425
 
-// markReceived gives a snapshot that was made here its own UUID as the received one. Otherwise
+// markReceived gives a snapshot that was made here, or its copy, the original's UUID as the received one. Otherwise
 // "btrfs receive" does not find it when a stream that comes back clones data from it.
-func markReceived(path string) error {
+func markReceived(path string, original subvolumeInfo) error {
 	info, err := infoOf(path)
 	if err != nil {
 		return err
@@ -138,7 +164,7 @@ func markReceived(path string) error {
 			UUID    [16]byte
 			Transid uint64
 			_       [22]uint64
-		}{UUID: info.UUID, Transid: info.Ctransid}
+		}{UUID: original.UUID, Transid: original.Ctransid}
 		if err = subvolumes.SetReadOnly(f, false); err == nil {
 			err = subvolumes.Ioctl(f, setReceived, &args)
 		}

@@ -15,7 +15,6 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
-	"etcpve/agents/storage/subvolumes"
 	"etcpve/plugins/storage/block"
 )
 
@@ -72,7 +71,7 @@ func (p Plugin) Export(ctx context.Context, c *storage.Config, v storage.Volume,
 		}
 	}
 	argv := []string{"btrfs", "-q", "send"}
-	if s.Base != "" && !needsFullStream(path+"@"+s.Base) {
+	if s.Base != "" {
 		argv = append(argv, "-p", path+"@"+s.Base)
 	}
 	argv = append(argv, path+"@"+cmp.Or(s.Snapshot, travel))
@@ -81,12 +80,6 @@ func (p Plugin) Export(ctx context.Context, c *storage.Config, v storage.Volume,
 		err = errors.Join(err, p.DeleteSnapshot(context.WithoutCancel(ctx), c, v, travel))
 	}
 	return err
-}
-
-// needsFullStream reports whether the receiver may be unable to apply changes to its copy of a base.
-func needsFullStream(base string) bool {
-	info, _ := infoOf(base) // "btrfs send" reports a missing base
-	return info.ReceivedUUID != [16]byte{} && subvolumes.HasFlaggedCopies(base)
 }
 
 // Import creates a volume from a stream, or continues one.
