@@ -42,6 +42,15 @@ func TestABackupNoticesAnEmptiedMountPoint(t *testing.T) {
 	}
 }
 
+func TestAnEmptiedMountPointIsNoticedOnAnotherVolume(t *testing.T) {
+	n := newBackupNode(t)
+	root := "rootfs: " + n.busybox("box", false) + "\n"
+	n.conf(root + "mp0: " + n.volume(1, 0, func(dir string) { n.sh(`touch "$1/a"`, dir) }) + ",mp=/data,backup=1\n")
+	n.expectSuspect("stop")
+	n.conf(root + "mp0: " + n.volume(2, 0, func(string) {}) + ",mp=/data,backup=1\n")
+	n.expectSuspect("stop", "mp0")
+}
+
 func TestABackupNoticesAVolumeThatTheNodeHasUnmounted(t *testing.T) {
 	n := newBackupNode(t)
 	name := fmt.Sprintf("%d/subvol-%[1]d-disk-1.subvol", n.vmid)

@@ -20,11 +20,14 @@ import (
 
 // A Volume is the evidence of one volume's data.
 type Volume struct {
-	HasFiles bool          `json:"has-files,omitempty"` // of a mount point
-	Samples  image.Samples `json:"samples,omitzero"`    // of a qcow2 file
+	HasFiles   bool          `json:"has-files,omitempty"`   // of a mount point
+	ID         string        `json:"id,omitempty"`          // of the volume that was mounted there
+	Samples    image.Samples `json:"samples,omitzero"`      // of a qcow2 file
+	ShrunkFrom int64         `json:"shrunk-from,omitempty"` // the bytes that a disk had before it was truncated
 }
 
-// Volumes are those of one guest, by volume ID or path.
+// Volumes are those of one guest, by volume ID or path. A container's are listed by their mount
+// points, so that a move or a restore keeps the evidence.
 type Volumes map[string]Volume
 
 // format is the number of the format of the file.
@@ -95,7 +98,7 @@ func ForgetVolume(ctx context.Context, tree string, vmid uint32, volume string) 
 	}
 	return Update(ctx, tree, vmid, func(before Volumes) (Volumes, error) {
 		now := maps.Clone(before)
-		delete(now, volume)
+		maps.DeleteFunc(now, func(key string, v Volume) bool { return key == volume || v.ID == volume })
 		return now, nil
 	})
 }

@@ -3,6 +3,7 @@ package dump
 import (
 	"context"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -20,11 +21,12 @@ func (w *work) checkEmptied(ctx context.Context, s hold.Stage) {
 		}
 		now := baseline.Volumes{}
 		for _, v := range w.volumes {
-			had, has := before[v.Volume].HasFiles, slices.Contains(filled, v.Key)
+			mountPoint := path.Join("/", v.Options["mp"])
+			had, has := before[mountPoint].HasFiles, slices.Contains(filled, v.Key)
 			if v.Key == "rootfs" || !(had || has) {
 				continue
 			}
-			now[v.Volume] = baseline.Volume{HasFiles: true}
+			now[mountPoint] = baseline.Volume{HasFiles: true, ID: v.Volume}
 			if !has {
 				w.how.Suspect(fmt.Sprintf("%s: '%s' had files at an earlier backup, and has none now (check that it is mounted; if it is meant to be empty, run 'pct rescan --vmid %d')",
 					v.Key, v.Volume, w.VMID))

@@ -33,7 +33,8 @@ type disk struct {
 	own     bool   // no QEMU of the VM has it open
 	pushed  bool   // QEMU writes it to the agent, and exports nothing
 
-	storesZeros bool // the guest's zeros are written as data, so they cannot be told from lost data
+	storesZeros bool  // the guest's zeros are written as data, so they cannot be told from lost data
+	shrunkFrom  int64 // its earlier size in bytes, if checkSizes has found it smaller
 }
 
 // choose returns the disks that are backed up.
@@ -169,7 +170,7 @@ func (w *work) checkSizes(c *guest.Config) error {
 	if err != nil {
 		return err
 	}
-	for _, d := range w.disks {
+	for i, d := range w.disks {
 		if d.Size == 0 {
 			return fmt.Errorf("%s: '%s' has a size of 0 bytes: restore it, or set backup=0 to exclude it from the backup", d.Key, d.volume)
 		}
@@ -180,11 +181,16 @@ func (w *work) checkSizes(c *guest.Config) error {
 		listed, _ := schema.ParseSize(v.Options["size"])       // 0 without one
 		expected := min(listed, known.Volumes[d.volume].Bytes) // a larger size= may only ask for growth
 		if d.Size+sizeTolerance < expected {
-			w.how.Suspect(fmt.Sprintf("%s: '%s' has shrunk from %s to %s (if that is intended, run 'qm rescan --vmid %d')",
-				d.Key, d.volume, schema.FormatSize(expected), schema.FormatSize(d.Size), w.VMID))
+			w.disks[i].shrunkFrom = expected
+			w.warnOfShrinking(d, expected)
 		}
 	}
 	return nil
+}
+
+func (w *work) warnOfShrinking(d disk, from int64) {
+	w.how.Suspect(fmt.Sprintf("%s: '%s' has shrunk from %s to %s (if that is intended, run 'qm rescan --vmid %d')",
+		d.Key, d.volume, schema.FormatSize(from), schema.FormatSize(d.Size), w.VMID))
 }
 
 // archived is the configuration in the archive: what the VM is, and by which name each

@@ -36,7 +36,7 @@ func (w *work) checkImages(ctx context.Context) error {
 			complete[d.volume] = b.Path
 		}
 	}
-	w.checkSamples(ctx, complete)
+	w.compareWithBaseline(ctx, complete)
 	return nil
 }
 
@@ -58,12 +58,18 @@ func checkComplete(b storage.Blockdev, size int64) error {
 	return nil
 }
 
-// checkSamples notices qcow2 files that were truncated since an earlier backup, and have grown again.
+// compareWithBaseline notices disks that are still too small, and qcow2 files that were truncated and have grown again.
 // A volume that is not among the paths keeps its samples.
-func (w *work) checkSamples(ctx context.Context, paths map[string]string) {
+func (w *work) compareWithBaseline(ctx context.Context, paths map[string]string) {
 	err := baseline.Update(ctx, w.Tree, w.VMID, func(before baseline.Volumes) (baseline.Volumes, error) {
 		now := baseline.Volumes{}
 		for _, d := range w.disks {
+			if from := max(d.shrunkFrom, before[d.volume].ShrunkFrom); d.Size+sizeTolerance < from {
+				if d.shrunkFrom == 0 { // a command has corrected its size= since
+					w.warnOfShrinking(d, from)
+				}
+				now[d.volume] = baseline.Volume{ShrunkFrom: from}
+			}
 			if d.format != "qcow2" || d.storesZeros {
 				continue
 			}
@@ -71,7 +77,7 @@ func (w *work) checkSamples(ctx context.Context, paths map[string]string) {
 			if path := paths[d.volume]; path != "" {
 				samples = w.resample(ctx, d, path, samples)
 			}
-			now[d.volume] = baseline.Volume{Samples: samples}
+			now[d.volume] = baseline.Volume{Samples: samples, ShrunkFrom: now[d.volume].ShrunkFrom}
 		}
 		return now, nil
 	})

@@ -152,6 +152,21 @@ func TestABackupOfATruncatedDiskDisplacesNoOther(t *testing.T) {
 	}
 }
 
+func TestAResizeDoesNotAcceptATruncatedDisk(t *testing.T) {
+	n := newNode(t)
+	n.do(Create, 100, blank("scsi0", "local:0.0078125")...)
+	n.do(backup.Task, 100, "vmid", "100")
+	intact := n.archives()[0]
+	n.must(os.Truncate(filepath.Join(n.images, "a/images/100/vm-100-disk-0.raw"), 1<<20))
+	for range 2 {
+		log, err := n.task(backup.Task, 100, "vmid", "100", "prune-backups", "keep-last=1")
+		if got := n.archives(); err != nil || !strings.Contains(log, "has shrunk from 8M") || got[0] != intact {
+			t.Fatalf("got %v and %q, want a warning and %s kept:\n%s", err, got, intact, log)
+		}
+		n.do(Resize, 100, "disk", "scsi0", "size", "+1M")
+	}
+}
+
 func TestABackupOfATruncatedImageFileDisplacesNoOther(t *testing.T) {
 	for _, format := range []string{"qcow2", "vmdk"} {
 		n := newNode(t)
