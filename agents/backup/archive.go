@@ -125,7 +125,7 @@ func (b Backups) archive(ctx context.Context, o options, j job.Job, kind Kind, b
 	if o.script != "" {
 		defer removeOrphanedLabel(path)
 	}
-	return o.phases(ctx, j, write, func() error {
+	return o.phases(ctx, j, b.recordingFailures(ctx, j, path, write), func() error {
 		if err := b.annotate(ctx, o, j, path, name); err != nil {
 			return err
 		}

@@ -327,7 +327,6 @@ func (b Backups) backUp(ctx context.Context, o options, j job.Job, kind Kind, be
 		return err
 	}
 	o.Suspect = func(reason string) {
-		o.guest.isSuspect = true
 		j.Log.Warnf("%s: this backup displaces no intact one", reason)
 	}
 	switch {

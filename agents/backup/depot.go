@@ -61,11 +61,12 @@ func (b Backups) store(ctx context.Context, o options, j job.Job, kind Kind, beg
 		j.Log.Printf("creating Proxmox Backup Server archive '%s'", s)
 		return b.transfer(ctx, o, j, kind, s)
 	}
+	volume := o.storage + ":backup/" + s.String()
 	finish := func() error {
 		o.guest.snapshot = &s
-		return b.kept(ctx, o, j, o.storage+":backup/"+s.String())
+		return b.kept(ctx, o, j, volume)
 	}
-	return o.phases(ctx, j, write, finish, "TARGET="+s.String())
+	return o.phases(ctx, j, b.recordingFailures(ctx, j, volume, write), finish, "TARGET="+s.String())
 }
 
 // transfer writes a snapshot, or nothing stays of it.

@@ -24,7 +24,7 @@ type guestRun struct {
 	log      guestLog
 	snapshot *datastore.Snapshot // that was completed, nil for archives
 
-	isSuspect bool // the backup may lack data that earlier ones have
+	recordingError error // of an entry for the list of failed backups
 }
 
 // cleanupGrace is how long a hook may still run to clean up after the task was stopped.

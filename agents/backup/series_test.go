@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"etcpve/agents/backup/trial"
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/jobs"
 	"etcpve/agents/kit/task"
@@ -76,12 +77,15 @@ func TestABackupFromTheFutureDisplacesNoOther(t *testing.T) {
 func TestABackupThatDidNotBootDisplacesNoOther(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)
-	s.Tried = Tried(s.at("tried"))
 	const newer = "vzdump-lxc-100-2020_01_02-00_00_00.tar"
 	s.put("local/dump/vzdump-lxc-100-2020_01_01-00_00_00.tar", "")
 	s.put("local/dump/"+newer, "")
 	for _, want := range []storage.Mark{storage.Keep, storage.Remove} {
-		s.must(s.noteTest(t.Context(), "local:backup/"+newer, 100, Outcome{Failed: want == storage.Keep}))
+		var result error
+		if want == storage.Keep {
+			result = trial.BootError{Cause: os.ErrDeadlineExceeded}
+		}
+		s.must(s.recordBootTest(t.Context(), "local:backup/"+newer, 100, result))
 		got, err := prune.Decide(t.Context(), s.Catalog, "local", storage.Retention{"keep-last": 1}, "", 0)
 		if err != nil || len(got) != 2 || got[0].Mark != want {
 			t.Errorf("got %+v and %v, want the mark %q for the older backup", got, err, want)
@@ -199,14 +203,18 @@ func TestAFailedBackupDisplacesNoOtherAfterItsGuestIsDestroyed(t *testing.T) {
 			t.Errorf("%s: got %+v to remove, want %d", when, removed, want)
 		}
 	}
-	s.must(series.NoteBootTest(ctx, s.Tree, 100, backups[1].Created, false))
+	failure := series.Failure{VMID: 100, Created: backups[1].Created, Reason: series.NotBooted}
+	s.must(failure.Record(ctx, s.Tree))
 	s.must(inventory.Forget(ctx, s.Tree, 100))
 	expectRemoved("after the destroy", 0)
 	_, err = series.Continue(ctx, s.Tree, 100, name)
 	s.must(err)
 	expectRemoved("after a restore", 0)
-	s.must(series.NoteBootTest(ctx, s.Tree, 100, backups[1].Created, true))
+	s.must(failure.Withdraw(ctx, s.Tree))
 	expectRemoved("after the backup has booted", 1)
+	s.must(series.Failure{VMID: 100, Created: failure.Created, Reason: series.LacksData}.Record(ctx, s.Tree))
+	s.must(failure.Withdraw(ctx, s.Tree))
+	expectRemoved("after a backup that lacks data has booted", 0)
 }
 
 func TestADamagedListOfFailedBackupsStopsOnlyPruning(t *testing.T) {

@@ -51,10 +51,8 @@ func (b Backups) prove(ctx context.Context, o options, j job.Job, archive string
 		}
 		o.report.booted(sign)
 	}
-	if a, _ := storage.ParseArchive(archive, host.Location()); o.guest.isSuspect { // retention treats it like one that did not boot
-		if err := series.NoteBootTest(context.WithoutCancel(ctx), b.Tree, j.VMID, a.Created.Unix(), false); err != nil {
-			return err
-		}
+	if err := o.guest.recordingError; err != nil {
+		return fmt.Errorf("the backup was created, but pruning cannot be told that it may be incomplete: %w", err)
 	}
 	if !o.remove {
 		return nil
@@ -73,7 +71,7 @@ func (b Backups) try(ctx context.Context, l trial.Limits, archive string, kind l
 		outcome.Failed, outcome.Detail = true, strings.ReplaceAll(err.Error(), "\n", "; ")
 	}
 	if vmid != 0 {
-		err = errors.Join(err, b.noteTest(ctx, archive, vmid, outcome))
+		err = errors.Join(err, b.recordBootTest(ctx, archive, vmid, err), b.noteTest(vmid, outcome))
 	}
 	if err != nil {
 		return "", fmt.Errorf("the backup was created, but did not boot in a trial of %s: %w", took, err)
@@ -82,13 +80,10 @@ func (b Backups) try(ctx context.Context, l trial.Limits, archive string, kind l
 	return sign, nil
 }
 
-// noteTest records the outcome of a test for the node's status, and for pruning on any node.
-func (b Backups) noteTest(ctx context.Context, archive string, vmid uint32, o Outcome) error {
+// noteTest records the outcome of a test for the node's status.
+func (b Backups) noteTest(vmid uint32, o Outcome) error {
 	present, err := series.Present(b.Tree, vmid)
 	o.Series = present.Series
-	if a, _ := storage.ParseArchive(archive, host.Location()); a.Standard && err == nil { // no other is pruned
-		err = series.NoteBootTest(context.WithoutCancel(ctx), b.Tree, vmid, a.Created.Unix(), !o.Failed)
-	}
 	return errors.Join(err, b.Tried.note(vmid, o))
 }
 

@@ -100,11 +100,21 @@ func (t Trials) Try(ctx context.Context, archive string, kind layout.Kind, l Lim
 	err = n.during(ctx, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, l.Time)
 		defer cancel()
-		sign, err = n.boot(ctx, archive, kind, l, log)
-		return err
+		if sign, err = n.boot(ctx, archive, kind, l, log); err != nil {
+			return BootError{err}
+		}
+		return nil
 	})
 	return sign, err
 }
+
+// A BootError says that a backup could not be restored or booted. Other errors of Try say nothing about the backup.
+type BootError struct{ Cause error }
+
+func (e BootError) Error() string { return e.Cause.Error() }
+
+// Unwrap returns the cause.
+func (e BootError) Unwrap() error { return e.Cause }
 
 // Repair throws away what a dead agent was trying.
 func (t Trials) Repair(ctx context.Context, scratch string) error {

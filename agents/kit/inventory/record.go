@@ -59,6 +59,7 @@ type Backups struct {
 	// Continues is the series of the backup from which the guest was restored, to the same VMID.
 	Continues string `json:"continues,omitempty"`
 	// Unbootable has the times of those that have failed a boot test, in seconds since 1970.
+	// Only older versions add to it; priv/failed-backups has taken its place.
 	Unbootable []int64 `json:"unbootable,omitempty"`
 }
 

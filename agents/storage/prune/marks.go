@@ -69,21 +69,22 @@ func seriesToJoin(later []string, created int64) string {
 // MarksIn is Marks with what a cluster knows: backups that are dated in the future or have failed a
 // boot test displace no others, and a vmid means the guest that has it now, if there is one.
 func MarksIn(tree string, backups []storage.Candidate, keep storage.Retention, kind string, vmid uint32) ([]storage.Candidate, error) {
-	backups, guests, failed := slices.Clone(backups), map[uint32]series.Guest{}, map[uint32][]int64{}
+	failures, err := series.ReadFailures(tree)
+	if err != nil {
+		return nil, err
+	}
+	backups, guests := slices.Clone(backups), map[uint32]series.Guest{}
 	ofFormerGuests := sync.OnceValues(func() (map[string][]int64, error) { return series.Unbootable(tree) })
 	for i := range backups {
 		b := &backups[i]
 		if _, known := guests[b.VMID]; !known && b.VMID != 0 {
 			g, err := series.Present(tree, b.VMID)
-			if err == nil {
-				failed[b.VMID], err = g.Unbootable(tree)
-			}
 			if err != nil {
 				return nil, err
 			}
 			guests[b.VMID] = g
 		}
-		b.Damaged = b.Damaged || IsInFuture(b.Created) || slices.Contains(failed[b.VMID], b.Created)
+		b.Damaged = b.Damaged || IsInFuture(b.Created) || failures.Has(b.VMID, b.Created) || slices.Contains(guests[b.VMID].Unbootable, b.Created)
 		if g := guests[b.VMID]; series.Start(g.Series) > 0 && g.Owns(b.Series, b.Created) {
 			b.Series = g.Series // or one without a series would displace those of a former guest
 		}
@@ -111,12 +112,12 @@ func ServerCanDecide(ctx context.Context, c storage.Catalog, id string, vmid uin
 	if err != nil {
 		return false, err
 	}
+	if failures, err := series.ReadFailures(c.Tree); err != nil || slices.ContainsFunc(all, func(i storage.Info) bool { return failures.Has(i.VMID, i.Created) }) {
+		return false, err
+	}
 	for _, i := range all {
 		present, err := series.Present(c.Tree, i.VMID)
-		if err != nil || !present.Owns(i.Series, i.Created) || IsInFuture(i.Created) {
-			return false, err
-		}
-		if failed, err := present.Unbootable(c.Tree); err != nil || slices.Contains(failed, i.Created) {
+		if err != nil || !present.Owns(i.Series, i.Created) || IsInFuture(i.Created) || slices.Contains(present.Unbootable, i.Created) {
 			return false, err
 		}
 	}

@@ -7,28 +7,49 @@ import (
 	"path/filepath"
 	"slices"
 
+	"etcpve/agents/kit/inventory"
 	"etcpve/cfs/format/attachment"
 	"etcpve/cfs/layout/draft"
 	"etcpve/cfs/layout/treefile"
 )
 
-// A guest's backups outlive its record. So the cluster also lists the failed ones of all series in one file.
+// The format and the limits of the list of failed backups. The oldest entries go.
 const (
-	failedFormat = 1
-	maxFailed    = 2048 // backups in that file; the oldest entries go
+	failedFormat     = 1
+	maxFailed        = 4096
+	maxFailedPerVMID = 256
 )
 
-type failedBackup struct {
-	Series  string `json:"series"`
+// A Reason says why a backup must not displace others.
+type Reason string
+
+// The reasons. A backup can have both.
+const (
+	NotBooted Reason = "boot" // it has failed its boot test, or still awaits it
+	LacksData Reason = "data" // a volume had lost data
+)
+
+// A Failure names a backup by the VMID and the time in its name, so it outlives the guest.
+type Failure struct {
+	VMID    uint32 `json:"vmid"`
 	Created int64  `json:"time"`
+	Reason  Reason `json:"reason"`
+}
+
+// Failures are those of the cluster, oldest first.
+type Failures []Failure
+
+// Has reports whether a backup has failed for any reason.
+func (all Failures) Has(vmid uint32, created int64) bool {
+	return slices.ContainsFunc(all, func(f Failure) bool { return f.VMID == vmid && f.Created == created })
 }
 
 type failedList struct {
-	Format  int            `json:"format"`
-	Backups []failedBackup `json:"backups"`
+	Format  int      `json:"format"`
+	Backups Failures `json:"backups"`
 }
 
-func parseFailed(text []byte) ([]failedBackup, error) {
+func parseFailures(text []byte) (Failures, error) {
 	if len(text) == 0 {
 		return nil, nil
 	}
@@ -42,32 +63,57 @@ func parseFailed(text []byte) ([]failedBackup, error) {
 	return list.Backups, nil
 }
 
-// readFailed returns the times of the listed backups, by series. The map is never nil.
-func readFailed(tree string) (map[string][]int64, error) {
-	times := map[string][]int64{}
+// ReadFailures returns the cluster's list.
+func ReadFailures(tree string) (Failures, error) {
 	text, err := treefile.ReadFile(filepath.Join(tree, attachment.FailedBackups))
 	if err != nil {
-		return times, draft.IgnoreMissing(err)
+		return nil, draft.IgnoreMissing(err)
 	}
-	all, err := parseFailed(text)
-	for _, b := range all {
-		times[b.Series] = append(times[b.Series], b.Created)
-	}
-	return times, err
+	return parseFailures(text)
 }
 
-// setFailed adds a backup to the list, or takes it out.
-func setFailed(ctx context.Context, tree string, b failedBackup, hasFailed bool) error {
-	return draft.Edit(ctx, filepath.Join(tree, attachment.FailedBackups), 0o600, func(text []byte) ([]byte, error) {
-		all, err := parseFailed(text)
+// Record adds the failure to the list.
+func (f Failure) Record(ctx context.Context, tree string) error {
+	return editFailures(ctx, tree, func(all Failures) Failures {
+		if slices.Contains(all, f) {
+			return all
+		}
+		own := slices.DeleteFunc(slices.Clone(all), func(other Failure) bool { return other.VMID != f.VMID })
+		if len(own) >= maxFailedPerVMID {
+			all = all.without(own[0])
+		}
+		return append(all[max(0, len(all)+1-maxFailed):], f)
+	})
+}
+
+// Withdraw takes the failure out of the list, and out of the guest's record if it is there.
+func (f Failure) Withdraw(ctx context.Context, tree string) error {
+	if err := editFailures(ctx, tree, func(all Failures) Failures { return all.without(f) }); err != nil {
+		return err
+	}
+	if g, err := Present(tree, f.VMID); err != nil || !slices.Contains(g.Unbootable, f.Created) {
+		return err
+	}
+	return inventory.Update(ctx, tree, f.VMID, func(r *inventory.Record) {
+		r.Backups.Unbootable = slices.DeleteFunc(r.Backups.Unbootable, func(other int64) bool { return other == f.Created })
+	})
+}
+
+func (all Failures) without(f Failure) Failures {
+	return slices.DeleteFunc(all, func(other Failure) bool { return other == f })
+}
+
+func editFailures(ctx context.Context, tree string, change func(Failures) Failures) error {
+	path := filepath.Join(tree, attachment.FailedBackups)
+	if err := treefile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	return draft.Edit(ctx, path, 0o600, func(text []byte) ([]byte, error) {
+		all, err := parseFailures(text)
 		if err != nil {
 			return nil, err
 		}
-		all = slices.DeleteFunc(all, func(other failedBackup) bool { return other == b })
-		if hasFailed {
-			all = append(all, b)
-		}
-		text, err = json.Marshal(failedList{failedFormat, all[max(0, len(all)-maxFailed):]})
+		text, err = json.Marshal(failedList{failedFormat, change(all)})
 		return append(text, '\n'), err
 	})
 }

@@ -16,7 +16,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -30,16 +29,9 @@ import (
 
 // A Guest is the one that has a VMID now. It is zero if there is none.
 type Guest struct {
-	Exists bool
-	Series string // "" until the guest has an identity
-
-	recordedFailures []int64
-}
-
-// Unbootable returns the times of the guest's backups that have failed a boot test, or have a disk that had shrunk.
-func (g Guest) Unbootable(tree string) ([]int64, error) {
-	failed, err := readFailed(tree)
-	return append(failed[g.Series], g.recordedFailures...), err
+	Exists     bool
+	Series     string  // "" until the guest has an identity
+	Unbootable []int64 // the times of failed backups that older versions have put into its record; see Failures
 }
 
 // Owns reports whether the backup of a series and a time counts as the guest's. One without a series
@@ -73,7 +65,7 @@ func Present(tree string, vmid uint32) (Guest, error) {
 		return Guest{}, err // the record of a removed guest stays for a while
 	}
 	r, err := inventory.Load(tree, vmid)
-	return Guest{Exists: true, Series: ofRecord(r), recordedFailures: r.Backups.Unbootable}, err
+	return Guest{Exists: true, Series: ofRecord(r), Unbootable: r.Backups.Unbootable}, err
 }
 
 func ofRecord(r inventory.Record) string {
@@ -146,13 +138,9 @@ func otherOwner(v *view.View, vmid uint32, series string) (string, error) {
 	return "", err
 }
 
-// Unbootable returns Guest.Unbootable by series, whatever VMID its guest has now, and also if that is in the trash or destroyed.
+// Unbootable returns Guest.Unbootable by series, whatever VMID its guest has now, and also if that is in the trash.
 func Unbootable(tree string) (map[string][]int64, error) {
-	all, err := readFailed(tree)
-	if err != nil {
-		return nil, err
-	}
-	v := view.Dir(tree)
+	all, v := map[string][]int64{}, view.Dir(tree)
 	owners, err := recordOwners(v)
 	for path := range owners {
 		r, e := inventory.ReadFile(v, path)
@@ -181,32 +169,6 @@ func recordOwners(v *view.View) (map[string]string, error) {
 		}
 	}
 	return owners, err
-}
-
-// maxUnbootable bounds the list in the record of a guest whose backups keep failing their test.
-const maxUnbootable = 256
-
-// NoteBootTest records whether the backup of a time has booted, unless no guest has its VMID.
-func NoteBootTest(ctx context.Context, tree string, vmid uint32, created int64, hasBooted bool) error {
-	g, err := Present(tree, vmid)
-	if err != nil || !g.Exists {
-		return err
-	}
-	// If the cluster's list is damaged, the guest's record still gets the result.
-	if failed, err := g.Unbootable(tree); err == nil && slices.Contains(failed, created) != hasBooted {
-		return nil
-	}
-	err = inventory.Update(ctx, tree, vmid, func(r *inventory.Record) {
-		all := slices.DeleteFunc(r.Backups.Unbootable, func(other int64) bool { return other == created })
-		if !hasBooted {
-			all = append(all, created)
-		}
-		r.Backups.Unbootable = all[max(0, len(all)-maxUnbootable):]
-	})
-	if err != nil || g.Series == "" {
-		return err
-	}
-	return setFailed(ctx, tree, failedBackup{g.Series, created}, !hasBooted)
 }
 
 // labelFormat is the number of the format of a label.
