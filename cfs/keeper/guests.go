@@ -50,6 +50,11 @@ func (k *Keeper) recordLeavingGuest(c *command.Command) {
 				one.Members = append(one.Members, string(e))
 			}
 		}
+		if users == "" { // so the entries cannot be taken out, and would return with the file
+			for _, e := range one.Members {
+				one.Entries = append(one.Entries, kept.Entry(e))
+			}
+		}
 		if len(one.Members) > 0 {
 			r.List = append(r.List, one)
 		}
@@ -109,11 +114,14 @@ func (c *accessChange) recordGuestEntries(r *kept.Records) {
 	}
 }
 
-// onlyAdds tells a grant from an old copy of user.cfg: it appends to the file, or it adds the entries,
-// changes nothing else, and gives no earlier version.
+// onlyAdds tells a grant from an old copy of user.cfg: it appends the entries, or it adds them, changes
+// nothing else, and gives no earlier version. Transactions, as of git, apply whole files from elsewhere.
 func (c *accessChange) onlyAdds(entries map[kept.Entry]*kept.Record) bool {
+	if c.k.isStaged {
+		return false
+	}
 	if c.appends {
-		return strings.TrimSpace(c.before) != ""
+		return strings.TrimSpace(c.before) != "" && len(added(c.was, c.is)) == 0
 	}
 	version, added := kept.Digest(c.after), map[kept.Entry]bool{}
 	for e, one := range entries {

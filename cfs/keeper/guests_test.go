@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"etcpve/cfs/command"
 	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/user"
 )
@@ -61,5 +62,35 @@ func TestAnEntryThatStayedInForceBelongsToThePresentGuest(t *testing.T) {
 	n.save(user.File, oldAnn)
 	if n.save(user.File, users); n.grants() != 1 {
 		t.Errorf("got %d grants, want 1", n.grants())
+	}
+}
+
+func TestOtherWaysBackOfAnOldCopyGrantNothing(t *testing.T) {
+	const vm, old = "nodes/n1/qemu-server/100.conf", oldAnn + "acl:1:/vms/100:ann@pve:PVEVMAdmin:\n"
+	for name, steps := range map[string]func(*node){
+		"appended to a heading": func(n *node) {
+			n.remove(vm)
+			n.save(user.File, oldAnn)
+			n.save(user.File, "# managed\n")
+			e, _ := n.Tree.Lookup(user.File)
+			n.commit(&command.Command{Op: command.Write, Path: user.File, Data: []byte("# managed\n" + old), Expect: e.Version})
+		},
+		"away while the guest goes": func(n *node) {
+			n.remove(user.File)
+			n.remove(vm)
+			n.save(user.File, old)
+		},
+		"by a transaction": func(n *node) {
+			n.remove(vm)
+			n.save(user.File, "# later\n"+oldAnn)
+			n.Keeper = n.On(n.Tree, n.Propose)
+			n.save(user.File, "# later\n"+old)
+		},
+	} {
+		n := newNode(t, user.File, old, vm, "name: old\n")
+		n.Past = func(string) iter.Seq[string] { return slices.Values([]string{old}) }
+		if steps(n); n.grants() != 0 {
+			t.Errorf("%s: got %d grants, want none", name, n.grants())
+		}
 	}
 }

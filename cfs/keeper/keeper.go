@@ -39,6 +39,7 @@ type Config struct {
 // A Keeper accompanies the saves of one node.
 type Keeper struct {
 	Config
+	isStaged bool // it accompanies a transaction
 
 	mu      sync.Mutex // one change at a time; guards what follows
 	orphans []byte     // the records to begin with, in a tree that has none
@@ -55,7 +56,7 @@ func New(c Config) *Keeper {
 func (k *Keeper) On(stage *tree.Tree, propose func(*command.Command) error) *Keeper {
 	c := k.Config
 	c.Tree, c.Propose = stage, propose
-	return &Keeper{Config: c, orphans: k.orphans}
+	return &Keeper{Config: c, isStaged: true, orphans: k.orphans}
 }
 
 // A save is what a command does to one file.
