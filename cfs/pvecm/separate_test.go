@@ -82,10 +82,11 @@ func TestASeparatedNodeIgnoresAllHAResources(t *testing.T) {
 }
 
 func TestASeparatedNodeDisablesTheJobsThatWriteOrDeleteBackups(t *testing.T) {
-	const others = "snapshot: c\n\tschedule daily\n\tvmid 100\n"
+	const others = "verify: c\n\tschedule daily\n"
 	for _, c := range []struct{ file, text, want string }{
 		{"jobs.cfg", "vzdump: a\n\tenabled 1\n\nprune: b\n\n" + others, "vzdump: a\n\tenabled 0\n\nprune: b\n\tenabled 0\n\n" + others},
 		{"vzdump.cron", "0 1 * * * root /usr/bin/vzdump --all\n@daily root #vzdump 100\n", "0 1 * * * root #/usr/bin/vzdump --all\n@daily root #vzdump 100\n"},
+		{"jobs.cfg", "snapshot: a\n", "snapshot: a\n\tenabled 0\n"},
 		{"vzdump.cron", "# vzdump\n@daily root vzdump 100 | logger\n", "# vzdump\n@daily root #vzdump 100 | logger\n"},
 	} {
 		p, out := mountedTree{mount: plant(t, map[string]string{c.file: c.text})}, new(strings.Builder)

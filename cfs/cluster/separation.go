@@ -9,8 +9,12 @@ import (
 	"etcpve/cfs/command"
 	"etcpve/cfs/format/backupcron"
 	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/settings"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
 )
 
 // A SeparationEdit keeps a node that leaves its cluster from acting on that cluster's guests or backups.
@@ -30,12 +34,12 @@ var SeparationEdits = []SeparationEdit{
 	},
 	{
 		File: "ha/resources.cfg", Apply: withResourcesIgnored,
-		Notice: "all HA resources are now 'ignored' on this node, because they may run in its former cluster",
+		Notice: "all HA resources are now 'ignored' on this node and do not start at boot, because they may run in its former cluster",
 		Remedy: "HA on this node may start guests that run in its former cluster; set all resources to 'ignored' at once",
 	},
 	{
 		File: "jobs.cfg", Apply: withBackupJobsDisabled,
-		Notice: "the backup, pull and prune jobs in jobs.cfg" + jobsNotice, Remedy: jobsRemedy,
+		Notice: "the backup, snapshot, pull and prune jobs in jobs.cfg" + jobsNotice, Remedy: jobsRemedy,
 	},
 	{
 		File: backupcron.File, Apply: func(text string) (string, error) { return backupcron.DisableAll(text), nil },
@@ -63,7 +67,7 @@ func withResourcesIgnored(text string) (string, error) {
 
 // withBackupJobsDisabled does not ask whether a job's storage is shared: any directory may be a mounted share.
 func withBackupJobsDisabled(text string) (string, error) {
-	return setInSections(text, "enabled", "0", "realm-sync", "snapshot", "verify")
+	return setInSections(text, "enabled", "0", "realm-sync", "verify")
 }
 
 // setInSections sets a key in all sections but those of some types.
@@ -80,13 +84,42 @@ func setInSections(text, key, value string, exceptTypes ...string) (string, erro
 	return d.String(), nil
 }
 
+// editsOfHAGuests keep this node from starting its HA guests, which the cluster may have recovered
+// elsewhere. A node with such guests is removed only while it is offline, so none of them should run on it.
+func (c *Cluster) editsOfHAGuests() (edits []SeparationEdit) {
+	v := view.New(c.config.Tree.FS())
+	services, _ := v.HA() // the tree is in memory
+	guests, _ := v.Guests()
+	for _, g := range guests {
+		if g.Node != c.config.Node || !services.Managed(resources.ID(g.Kind, g.VMID)) {
+			continue
+		}
+		edit := SeparationEdit{
+			File: g.Path(), Apply: func(text string) (string, error) { return withoutOnboot(g, text) },
+			Notice: "the guest may run in the former cluster", Remedy: fmt.Sprintf("guest %d may run twice; stop it on this node", g.VMID),
+		}
+		edits = append(edits, edit)
+		if !c.config.Local {
+			edit.File, edit.Apply = layout.PowerPath(g.VMID), func(string) (string, error) { return "stopped\n", nil }
+			edits = append(edits, edit)
+		}
+	}
+	return edits
+}
+
+func withoutOnboot(g layout.Guest, text string) (string, error) {
+	c, _ := guest.Parse(g.Kind, g.VMID, text)
+	c.Main.Set("onboot", "0") // also over that of a profile
+	return c.Encode()
+}
+
 // PrepareSeparation makes the SeparationEdits. In local mode they last only if the node leaves the
 // cluster, like any other change.
 func (c *Cluster) PrepareSeparation(ctx context.Context) (failed error) {
 	if d, _, _ := c.config.Home.Definition(); c.config.Local && len(d.Nodes) < 2 {
 		return nil
 	}
-	for _, edit := range SeparationEdits {
+	for _, edit := range append(c.editsOfHAGuests(), SeparationEdits...) {
 		e, exists := c.config.Tree.Lookup(edit.File)
 		if !exists {
 			continue
