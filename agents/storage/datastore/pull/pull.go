@@ -97,6 +97,9 @@ func Run(ctx context.Context, from, to datastore.Store, o Options) (total Count,
 	return total, err
 }
 
+// warningLife ends the warnings of a snapshot whose group has another source. A weekly job still gives one.
+const warningLife = 8 * 24 * time.Hour
+
 // warnOfBlockedGroups names the groups whose newest original is never copied, because the target has a
 // later snapshot. The originals are sorted by group and time, and last has the target's newest of each group.
 func (o Options) warnOfBlockedGroups(originals, copies []datastore.Info, last map[string]time.Time) {
@@ -108,7 +111,7 @@ func (o Options) warnOfBlockedGroups(originals, copies []datastore.Info, last ma
 		isNewest := n+1 == len(originals) || originals[n+1].Type != i.Type || originals[n+1].ID != i.ID
 		if later := last[i.Type+"/"+i.ID]; isNewest && later.After(i.Time) && !isCopied[i.String()] && o.wants(i.Snapshot) {
 			level := "WARN: "
-			if o.HasOtherSource != nil && o.HasOtherSource(i.Snapshot) && !later.After(time.Now()) {
+			if o.HasOtherSource != nil && o.HasOtherSource(i.Snapshot) && time.Since(i.Time) > warningLife && !later.After(time.Now()) {
 				level = ""
 			}
 			o.Say(level+"%s, the newest backup of its group, is not copied: the target has a later one, of %s", i, later.UTC().Format(time.RFC3339))

@@ -266,3 +266,18 @@ func TestAPullWarnsOfAGroupThatALaterSnapshotBlocks(t *testing.T) {
 		}
 	}
 }
+
+func TestAPullWarnsOfARecentBackupThatAMigrationHasLeftBehind(t *testing.T) {
+	there, here := newStore(t), newStore(t)
+	now := int(time.Since(keep(t, there, "100", 0, []byte("old")).Time).Seconds())
+	keep(t, there, "100", now-7200, []byte("before the migration"))
+	keep(t, here, "100", now-3600, []byte("from another node"))
+	var said string
+	_, err := pull.Run(t.Context(), there, here, pull.Options{
+		HasOtherSource: func(datastore.Snapshot) bool { return true },
+		Say:            func(format string, args ...any) { said += fmt.Sprintf(format, args...) },
+	})
+	if err != nil || !strings.HasPrefix(said, "WARN: ct/100/") {
+		t.Errorf("got %q and %v, want a warning", said, err)
+	}
+}
