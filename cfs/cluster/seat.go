@@ -14,6 +14,7 @@ import (
 	"etcpve/cfs/command"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/join"
+	"etcpve/cfs/layout/freebind"
 	"etcpve/cfs/membership"
 	"etcpve/cfs/peer"
 )
@@ -176,7 +177,7 @@ func (c *Cluster) troubled() string {
 // listen opens an address for streams, whether or not it is there just now, as while its
 // interface is down.
 func (c *Cluster) listen(ctx context.Context, a netip.Addr) (net.Listener, error) {
-	config := net.ListenConfig{Control: membership.FreeBind}
+	config := net.ListenConfig{Control: freebind.Control}
 	if !isLocal(a) {
 		c.log.Warn("link has no address here yet", "address", a.String())
 	}

@@ -8,11 +8,11 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/memberlist"
-	"golang.org/x/sys/unix"
+
+	"etcpve/cfs/layout/freebind"
 )
 
 // maxDatagram is the largest one that there can be.
@@ -108,7 +108,7 @@ func (w *wire) all() []link {
 
 // listen opens one link. It does not matter whether the machine has the address just now.
 func listen(own netip.AddrPort) (l link, err error) {
-	config := net.ListenConfig{Control: FreeBind}
+	config := net.ListenConfig{Control: freebind.Control}
 	l.own = own
 	listener, err := config.Listen(context.Background(), "tcp", own.String())
 	if err != nil {
@@ -123,18 +123,6 @@ func listen(own netip.AddrPort) (l link, err error) {
 }
 
 func (l link) close() error { return errors.Join(l.listener.Close(), l.datagrams.Close()) }
-
-// FreeBind lets a socket be bound to an address that the machine does not have yet,
-// as that of an interface which comes up later. It is for net.ListenConfig.
-func FreeBind(network, _ string, raw syscall.RawConn) error {
-	level, option := unix.IPPROTO_IP, unix.IP_FREEBIND
-	if network[len(network)-1] == '6' {
-		level, option = unix.IPPROTO_IPV6, unix.IPV6_FREEBIND
-	}
-	var failed error
-	err := raw.Control(func(fd uintptr) { failed = unix.SetsockoptInt(int(fd), level, option, 1) })
-	return errors.Join(err, failed)
-}
 
 func (w *wire) read(l link) {
 	buffer := make([]byte, maxDatagram)

@@ -12,6 +12,7 @@ import (
 
 	"etcpve/agents/kit/anylink"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/freebind"
 )
 
 // The ports of migrations, which a firewall between nodes lets pass.
@@ -81,7 +82,7 @@ func listenOnFreePort(ips []string) (sockets []net.Listener, err error) {
 func listenOnPort(ips []string, port int) (sockets []net.Listener, err error) {
 	var config net.ListenConfig
 	if len(ips) > 1 {
-		config.Control = allowAbsentAddress
+		config.Control = freebind.Control
 	}
 	for i, ip := range ips {
 		socket, err := config.Listen(context.Background(), "tcp", net.JoinHostPort(ip, strconv.Itoa(port)))
@@ -93,13 +94,6 @@ func listenOnPort(ips []string, port int) (sockets []net.Listener, err error) {
 		}
 	}
 	return sockets, nil
-}
-
-// allowAbsentAddress lets a socket of either IP version bind to the address of an interface that is down.
-func allowAbsentAddress(_, _ string, c syscall.RawConn) error {
-	var refusal error
-	err := c.Control(func(fd uintptr) { refusal = syscall.SetsockoptInt(int(fd), syscall.SOL_IP, syscall.IP_FREEBIND, 1) })
-	return errors.Join(err, refusal)
 }
 
 func closeAll(sockets []net.Listener) (err error) {
