@@ -101,7 +101,7 @@ func disperse(t *testing.T, nodes []*Gossip) {
 }
 
 // TestNewsReachesMoreNodesThanItsSenderTells counts on those who hear it first: a sender alone tells it
-// eight times only. All choose their listeners at random, so once in some hundred runs a node is
+// twelve times only. All choose their listeners at random, so in rare cases a node is
 // left out, and learns the news from an exchange of states.
 func TestNewsReachesMoreNodesThanItsSenderTells(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -123,6 +123,31 @@ func TestNewsReachesMoreNodesThanItsSenderTells(t *testing.T) {
 			for _, w := range leftOut {
 				await.True(t, item+" comes with a state", func() bool { return w.knows(item) })
 			}
+		}
+	})
+}
+
+// TestNewsRarelyMissesANode has nine nodes, the most that memberlist by itself would tell only four times.
+func TestNewsRarelyMissesANode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes, witnesses := crowd(t, 9)
+		defer disperse(t, nodes)
+		const items, allowed = 400, 5
+		missed := 0
+		for i := range items {
+			item := fmt.Sprint("item ", i)
+			witnesses[0].News([]byte(item)) // a node does not pass on its own news when that comes back
+			if err := nodes[0].Spread(item, []byte(item)); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Second)
+			if slices.ContainsFunc(witnesses, func(w *witness) bool { return w.when(item).IsZero() }) {
+				missed++
+			}
+		}
+		t.Logf("%d of %d items missed a node", missed, items)
+		if missed > allowed {
+			t.Errorf("want %d at most", allowed)
 		}
 	})
 }
@@ -156,6 +181,7 @@ func TestNewsReachesACrowd(t *testing.T) {
 	for _, size := range []int{3, 50, 200} {
 		synctest.Test(t, func(t *testing.T) {
 			nodes, witnesses := crowd(t, size)
+			defer disperse(t, nodes)
 			var took []time.Duration
 			for i := range 5 {
 				body, begun := fmt.Sprint("change ", i), time.Now()
@@ -180,7 +206,6 @@ func TestNewsReachesACrowd(t *testing.T) {
 			if worst := took[len(took)-1]; worst > time.Second {
 				t.Errorf("%d nodes: %v", size, worst)
 			}
-			disperse(t, nodes)
 		})
 	}
 }

@@ -104,7 +104,7 @@ func Start(config Config, carrier Carrier) (*Gossip, error) {
 		config.Now = time.Now
 	}
 	g := &Gossip{carrier: carrier, config: config, announced: map[string][]byte{}, changed: make(chan struct{}, 1), clocks: &clocks{now: config.Now, ahead: map[string]time.Duration{}}}
-	g.queue = &memberlist.TransmitLimitedQueue{NumNodes: g.count, RetransmitMult: 4}
+	g.queue = &memberlist.TransmitLimitedQueue{NumNodes: g.retransmitScale, RetransmitMult: 4}
 	c := memberlist.DefaultLANConfig()
 	c.Name = config.Node
 	if len(config.Listen) > 0 {
@@ -115,6 +115,7 @@ func Start(config Config, carrier Carrier) (*Gossip, error) {
 	c.ProbeInterval, c.ProbeTimeout = config.Timing.Probe, config.Timing.Timeout
 	c.SuspicionMult = config.Timing.Suspicion
 	c.GossipInterval, c.PushPullInterval = config.Timing.Gossip, config.Timing.Exchange
+	c.GossipNodes = gossipFanout
 	c.GossipToTheDeadTime = 10 * time.Second
 	c.EnableCompression = false         // each packet would cost the tables of a compressor
 	c.DeadNodeReclaimTime = time.Second // a node may come back with another address
@@ -247,6 +248,20 @@ func (g *Gossip) Spread(subject string, body []byte) error {
 	}
 	g.queue.QueueBroadcast(news{subject, body})
 	return nil
+}
+
+// gossipFanout is the number of nodes that get news in one round.
+const gossipFanout = 3
+
+// retransmitScale is the number for each of whose decimal digits a node sends news four times. Listeners
+// are chosen at random, so a node misses news that all send k times with a probability of about e^-k, and
+// has a stale status until the next exchange. With the plain count, that would happen to a few percent of all news.
+func (g *Gossip) retransmitScale() int {
+	n := g.count()
+	if n-1 <= gossipFanout { // the first round reaches all
+		return n
+	}
+	return n * n
 }
 
 // count is the number of nodes that news has to reach; the protocol asks for
