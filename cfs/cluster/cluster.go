@@ -106,6 +106,8 @@ type Cluster struct {
 	renamed  atomic.Pointer[otherNameError]                        // they have said that it has another name; nil if not
 	fresh    atomic.Bool                                           // the group may still count on a log that is gone: stay silent
 
+	separation separation
+
 	mu         sync.Mutex // guards what follows
 	definition corosync.Definition
 	peers      *peer.Peers

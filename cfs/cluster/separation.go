@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
+	"sync"
 
 	"etcpve/cfs/command"
 	"etcpve/cfs/format/backupcron"
@@ -17,16 +19,16 @@ import (
 	"etcpve/cfs/layout"
 )
 
-// A SeparationEdit keeps a node that leaves its cluster from acting on that cluster's guests or backups.
-type SeparationEdit struct {
+// A separationEdit keeps a node that leaves its cluster from acting on that cluster's guests or backups.
+type separationEdit struct {
 	File   string
 	Apply  func(text string) (string, error)
 	Notice string // what has changed, and why
 	Remedy string // what the operator must do if the edit fails
 }
 
-// SeparationEdits are made in local mode, and when a removed node continues alone.
-var SeparationEdits = []SeparationEdit{
+// separationEdits are made in local mode, and when a removed node continues alone.
+var separationEdits = []separationEdit{
 	{ // first, or git would take the other edits back, or push them to the former cluster
 		File: definitions.GitOpsFile, Apply: withPlanMode,
 		Notice: "gitops.cfg now has 'mode: plan' on this node, because its former cluster follows the same repository",
@@ -34,7 +36,7 @@ var SeparationEdits = []SeparationEdit{
 	},
 	{
 		File: "ha/resources.cfg", Apply: withResourcesIgnored,
-		Notice: "all HA resources are now 'ignored' on this node and do not start at boot, because they may run in its former cluster",
+		Notice: "all HA resources are now 'ignored' on this node, because they may run in its former cluster",
 		Remedy: "HA on this node may start guests that run in its former cluster; set all resources to 'ignored' at once",
 	},
 	{
@@ -86,7 +88,7 @@ func setInSections(text, key, value string, exceptTypes ...string) (string, erro
 
 // editsOfHAGuests keep this node from starting its HA guests, which the cluster may have recovered
 // elsewhere. A node with such guests is removed only while it is offline, so none of them should run on it.
-func (c *Cluster) editsOfHAGuests() (edits []SeparationEdit) {
+func (c *Cluster) editsOfHAGuests() (edits []separationEdit) {
 	v := view.New(c.config.Tree.FS())
 	services, _ := v.HA() // the tree is in memory
 	guests, _ := v.Guests()
@@ -94,13 +96,15 @@ func (c *Cluster) editsOfHAGuests() (edits []SeparationEdit) {
 		if g.Node != c.config.Node || !services.Managed(resources.ID(g.Kind, g.VMID)) {
 			continue
 		}
-		edit := SeparationEdit{
+		edit := separationEdit{
 			File: g.Path(), Apply: func(text string) (string, error) { return withoutOnboot(g, text) },
-			Notice: "the guest may run in the former cluster", Remedy: fmt.Sprintf("guest %d may run twice; stop it on this node", g.VMID),
+			Notice: fmt.Sprintf("guest %d now has 'onboot: 0' on this node, because it may run in its former cluster", g.VMID),
+			Remedy: fmt.Sprintf("guest %d may run twice; stop it on this node, and set 'onboot: 0'", g.VMID),
 		}
 		edits = append(edits, edit)
 		if !c.config.Local {
 			edit.File, edit.Apply = layout.PowerPath(g.VMID), func(string) (string, error) { return "stopped\n", nil }
+			edit.Notice = edit.File + " now says 'stopped' on this node, because the guest may run in its former cluster"
 			edits = append(edits, edit)
 		}
 	}
@@ -113,25 +117,64 @@ func withoutOnboot(g layout.Guest, text string) (string, error) {
 	return c.Encode()
 }
 
-// PrepareSeparation makes the SeparationEdits. In local mode they last only if the node leaves the
-// cluster, like any other change.
-func (c *Cluster) PrepareSeparation(ctx context.Context) (failed error) {
-	if d, _, _ := c.config.Home.Definition(); c.config.Local && len(d.Nodes) < 2 {
+// separation is the progress of this node's separation from its cluster.
+type separation struct {
+	mu      sync.Mutex // guards what follows
+	begun   bool
+	pending []separationEdit
+	notices []string
+}
+
+// A SeparationResult has the texts for the operator who separates a node.
+type SeparationResult struct {
+	Notices  []string `json:"notices"`  // of the files that were changed
+	Failures []string `json:"failures"` // of those that could not be, with the remedy
+}
+
+// Err returns the failures as an error, or nil.
+func (r SeparationResult) Err() error {
+	if len(r.Failures) == 0 {
 		return nil
 	}
-	for _, edit := range append(c.editsOfHAGuests(), SeparationEdits...) {
-		e, exists := c.config.Tree.Lookup(edit.File)
-		if !exists {
-			continue
-		}
-		text, err := edit.Apply(string(e.Data))
-		if err == nil && text != string(e.Data) {
-			c.log.Warn("a file is changed to separate this node", "path", edit.File, "reason", edit.Notice)
-			err = c.put(ctx, &command.Command{Path: edit.File, Data: []byte(text), Expect: e.Version})
-		}
-		if err != nil {
-			failed = errors.Join(failed, fmt.Errorf("%s: %w", edit.Remedy, err))
+	return errors.New(strings.Join(r.Failures, "\n"))
+}
+
+// Separate makes the separationEdits. Another call retries those that have failed, and returns the earlier
+// notices too. In local mode the edits last only if the node leaves the cluster, like any other change.
+func (c *Cluster) Separate(ctx context.Context) (r SeparationResult) {
+	if d, _, _ := c.config.Home.Definition(); c.config.Local && len(d.Nodes) < 2 {
+		return r
+	}
+	s := &c.separation
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.begun { // once the resources are ignored, no guest counts as an HA guest
+		s.begun, s.pending = true, append(c.editsOfHAGuests(), separationEdits...)
+	}
+	var failed []separationEdit
+	for _, edit := range s.pending {
+		switch hasChanged, err := c.applySeparationEdit(ctx, edit); {
+		case err != nil:
+			failed = append(failed, edit)
+			r.Failures = append(r.Failures, fmt.Sprintf("%s: %s: %s", edit.Remedy, edit.File, err))
+		case hasChanged:
+			s.notices = append(s.notices, edit.Notice)
 		}
 	}
-	return failed
+	s.pending, r.Notices = failed, slices.Clone(s.notices)
+	return r
+}
+
+func (c *Cluster) applySeparationEdit(ctx context.Context, edit separationEdit) (hasChanged bool, err error) {
+	e, exists := c.config.Tree.Lookup(edit.File)
+	if !exists {
+		return false, nil
+	}
+	text, err := edit.Apply(string(e.Data))
+	if err != nil || text == string(e.Data) {
+		return false, err
+	}
+	c.log.Warn("a file is changed to separate this node", "path", edit.File, "reason", edit.Notice)
+	err = c.put(ctx, &command.Command{Path: edit.File, Data: []byte(text), Expect: e.Version})
+	return err == nil, err
 }

@@ -62,6 +62,12 @@ func (c *Cluster) Verbs() map[string]control.Verb {
 			}
 			return dir, err
 		}),
+		"separate": verb(func(ctx context.Context, _ any) (any, error) {
+			if len(c.Definition().Nodes) > 1 {
+				return nil, errors.New("this node is a member of a cluster with other nodes")
+			}
+			return c.Separate(ctx), nil
+		}),
 		"expect": verb(func(ctx context.Context, expected uint32) (any, error) { return nil, c.Expect(ctx, expected) }),
 		"survive": verb(func(ctx context.Context, expected uint32) (any, error) {
 			wasRemoved := c.isRemoved()

@@ -55,7 +55,7 @@ func (d *daemon) settleLocal() error {
 func (d *daemon) prepareSeparation(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	if err := d.cluster.PrepareSeparation(ctx); err != nil {
+	if err := d.cluster.Separate(ctx).Err(); err != nil {
 		d.log.Error("this node may act on the guests or backups of its cluster", "err", err)
 	}
 }

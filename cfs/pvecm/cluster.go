@@ -125,12 +125,12 @@ func create(_ context.Context, c *cli.Call) (err error) {
 	if err := d.ask("status", nil, &before); err != nil {
 		return err
 	}
-	anew, edited := false, d.filesToSeparate(before)
+	anew := false
 	if err := d.ask("create", f, &anew); err != nil {
 		return err
 	}
 	if anew { // it starts again, as a group of one
-		if err := d.settleAlone(c.Out, before.Removed, edited); err != nil {
+		if err := d.settleAlone(c.Out, before.Removed); err != nil {
 			return err
 		}
 	}
@@ -299,7 +299,7 @@ func retryWithoutQuorum(ctx context.Context, save func() error) error {
 // settleAlone waits until a node that has gone on as the only one of a cluster has started
 // again, and makes its directories: the tree may be that of another machine. One that was removed
 // from a cluster that goes on gets keys of its own.
-func (d *daemon) settleAlone(out io.Writer, wasRemoved bool, edited []string) error {
+func (d *daemon) settleAlone(out io.Writer, wasRemoved bool) error {
 	node := ""
 	err := d.await(out, func(r cluster.Report) bool {
 		node = r.Node
@@ -312,7 +312,7 @@ func (d *daemon) settleAlone(out io.Writer, wasRemoved bool, edited []string) er
 	if !wasRemoved {
 		return complete(p)
 	}
-	failed := p.finishSeparation(out, edited)
+	failed := d.reportSeparation(out)
 	fmt.Fprint(out, sharedStorageWarning)
 	if err := p.replaceKeys(d); err != nil {
 		return errors.Join(failed, fmt.Errorf("this node is separate now, but may still have the keys of its former cluster; see \"Replacing the keys\" in pvecm(1): %w", err))

@@ -78,12 +78,11 @@ func expected(_ context.Context, c *cli.Call) error {
 	if !c.Bool("force") && !confirmed(c, warning) {
 		return errors.New("expected: not confirmed: answer 'yes', or give --force")
 	}
-	edited := d.filesToSeparate(r)
 	if err := d.ask("survive", votes, nil); err != nil {
 		return err
 	}
 	if r.Estranged != "" {
-		return d.settleAlone(c.Out, r.Removed, edited)
+		return d.settleAlone(c.Out, r.Removed)
 	}
 	return d.await(c.Out, func(r cluster.Report) bool { return r.Quorate })
 }

@@ -1,7 +1,6 @@
 package pvecm
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -12,9 +11,7 @@ import (
 	"strings"
 
 	"etcpve/cfs/cluster"
-	"etcpve/cfs/control"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
 )
 
 const sharedStorageWarning = `warning: this node still has the storages of its former cluster. Two clusters
@@ -37,37 +34,17 @@ func (p mountedTree) checkRemovable(r cluster.Report, node string) error {
 		node, strings.Join(slices.Sorted(maps.Keys(services)), ", "))
 }
 
-// filesToSeparate returns the files that a separation will change, so that the user can be told afterwards.
-func (d *daemon) filesToSeparate(r cluster.Report) (files []string) {
-	if !r.Removed || d.socket != control.Path {
-		return nil
+// reportSeparation prints the edits that keep a node from starting its former cluster's guests and
+// pruning its backups, and returns those that the daemon cannot make.
+func (d *daemon) reportSeparation(out io.Writer) error {
+	var r cluster.SeparationResult
+	if err := d.ask("separate", nil, &r); err != nil {
+		return fmt.Errorf("HA, jobs and git on this node may act on its former cluster; turn them off at once, see pvecm(1): %w", err)
 	}
-	for _, edit := range cluster.SeparationEdits {
-		old, _ := view.Dir(defaultMount).Text(edit.File) // finishSeparation reports errors
-		if text, err := edit.Apply(old); err == nil && text != old {
-			files = append(files, edit.File)
-		}
+	for _, notice := range r.Notices {
+		fmt.Fprintln(out, notice)
 	}
-	return files
-}
-
-// finishSeparation reports the edits that keep a node from starting its former cluster's guests and
-// pruning its backups. It makes those that the daemon has failed to make.
-func (p mountedTree) finishSeparation(out io.Writer, expected []string) (failed error) {
-	for _, edit := range cluster.SeparationEdits {
-		hasChanged := false
-		err := draft.Edit(context.Background(), p.path(edit.File), 0o640, func(old string) (string, error) {
-			text, err := edit.Apply(old)
-			hasChanged = text != old
-			return text, err
-		})
-		if err != nil {
-			failed = errors.Join(failed, fmt.Errorf("%s: %s: %w", edit.Remedy, edit.File, err))
-		} else if hasChanged || slices.Contains(expected, edit.File) {
-			fmt.Fprintln(out, edit.Notice)
-		}
-	}
-	return failed
+	return r.Err()
 }
 
 // replaceKeys gives a node that has left its cluster another key for tickets and another CA, so that

@@ -3,7 +3,6 @@ package pvecm
 import (
 	"context"
 	"encoding/json"
-	"io"
 	"os"
 	"strings"
 	"testing"
@@ -68,32 +67,6 @@ func TestAnOnlineNodeWithHAResourcesIsNotRemoved(t *testing.T) {
 	for _, node := range []string{"n3", "n4"} {
 		if err := p.checkRemovable(r, node); err != nil {
 			t.Errorf("%s: %v", node, err)
-		}
-	}
-}
-
-func TestASeparatedNodeIgnoresAllHAResources(t *testing.T) {
-	p := mountedTree{mount: plant(t, map[string]string{"ha/resources.cfg": "vm: 100\n\nct: 101\n\tstate started\n"})}
-	err := p.finishSeparation(io.Discard, nil)
-	got, _ := os.ReadFile(p.path("ha/resources.cfg"))
-	if want := "vm: 100\n\tstate ignored\n\nct: 101\n\tstate ignored\n"; err != nil || string(got) != want {
-		t.Errorf("got %q, %v, want %q", got, err, want)
-	}
-}
-
-func TestASeparatedNodeDisablesTheJobsThatWriteOrDeleteBackups(t *testing.T) {
-	const others = "verify: c\n\tschedule daily\n"
-	for _, c := range []struct{ file, text, want string }{
-		{"jobs.cfg", "vzdump: a\n\tenabled 1\n\nprune: b\n\n" + others, "vzdump: a\n\tenabled 0\n\nprune: b\n\tenabled 0\n\n" + others},
-		{"vzdump.cron", "0 1 * * * root /usr/bin/vzdump --all\n@daily root #vzdump 100\n", "0 1 * * * root #/usr/bin/vzdump --all\n@daily root #vzdump 100\n"},
-		{"jobs.cfg", "snapshot: a\n", "snapshot: a\n\tenabled 0\n"},
-		{"vzdump.cron", "# vzdump\n@daily root vzdump 100 | logger\n", "# vzdump\n@daily root #vzdump 100 | logger\n"},
-	} {
-		p, out := mountedTree{mount: plant(t, map[string]string{c.file: c.text})}, new(strings.Builder)
-		err := p.finishSeparation(out, nil)
-		got, _ := os.ReadFile(p.path(c.file))
-		if err != nil || string(got) != c.want || !strings.Contains(out.String(), c.file+" are now disabled") {
-			t.Errorf("got %q, the output %q and %v, want %q and a notice", got, out, err, c.want)
 		}
 	}
 }
