@@ -74,6 +74,7 @@ func (m *rules) proposeWithTrash(cancel <-chan struct{}, c *command.Command, own
 	}
 	if err == nil {
 		t.finish(restored)
+		t.warnIfReplaced(change)
 	} else if !isUncertain(err) {
 		t.revert()
 	}
@@ -162,6 +163,14 @@ func (t *trashing) finish(restored *trash.Entry) {
 	}
 	if err != nil {
 		t.cfg.Log.Warn("cannot remove the trash entry of a restored guest", "entry", restored.ID(), "err", err)
+	}
+}
+
+// warnIfReplaced reports that a guest's file was renamed over another's, which may be a mistyped VMID.
+func (t *trashing) warnIfReplaced(change guestChange) {
+	if change.saved.VMID != 0 {
+		t.warn(fmt.Sprintf("the file of guest %d has replaced that of guest %d, whose permissions now apply to it; the replaced configuration is in .history",
+			change.leaves.VMID, change.saved.VMID))
 	}
 }
 

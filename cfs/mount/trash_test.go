@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"etcpve/cfs/format/clusterlog"
 	"etcpve/cfs/format/trash"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
@@ -208,6 +209,25 @@ func TestAnotherVMIDDropsNoFilter(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestMovingAGuestOverAnotherIsLogged(t *testing.T) {
+	warnings := make(chan string, 10)
+	r := newRigWith(t, func(c *Config) {
+		c.Audit = func(e clusterlog.Entry) {
+			if e.Tag == "trash" {
+				warnings <- e.Message
+			}
+		}
+	})
+	r.write(trashedPath, trashedVM)
+	r.sh("cd nodes/n1/qemu-server; sed -i s/32/64/ 100.conf; echo 'name: other' > 300.conf; mv 300.conf 301.conf; mv 301.conf 100.conf")
+	if len(warnings) != 1 {
+		t.Fatalf("got %d warnings, want 1", len(warnings))
+	}
+	if got, want := <-warnings, "guest 301 has replaced that of guest 100"; !strings.Contains(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
