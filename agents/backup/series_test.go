@@ -217,7 +217,7 @@ func TestAFailedBackupDisplacesNoOtherAfterItsGuestIsDestroyed(t *testing.T) {
 	expectRemoved("after a backup that lacks data has booted", 0)
 }
 
-func TestADamagedListOfFailedBackupsStopsOnlyPruning(t *testing.T) {
+func TestADamagedListOfFailedBackupsStopsPruningButNotNaming(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)
 	s.must(os.MkdirAll(filepath.Join(s.Tree, "priv"), 0o700))

@@ -66,7 +66,7 @@ func (k *Keeper) recordLeavingGuest(c *command.Command) {
 
 // newTrashEntry returns the name of the entry that was added for a guest whose file is about to go, or "".
 func (k *Keeper) newTrashEntry(vmid uint32) string {
-	all, _ := trash.Bin{View: view.New(k.Tree.FS())}.Entries(vmid) // without a name, the record outlasts a return
+	all, _ := trash.Of(view.New(k.Tree.FS())).Entries(vmid) // without a name, the record outlasts a return
 	for _, e := range slices.Backward(all) {
 		if e.State == trash.InPlace && e.Reason != trash.VolumeRemoved {
 			return e.Name

@@ -30,7 +30,7 @@ func HasBlockingFlags(ctx context.Context, snapshot string) (found bool, err err
 // CloneWithoutBlockingFlags creates a writable copy of a flat snapshot to which any stream applies.
 // A file loses no-COW only by a copy of its data. The caller deletes the clone after an error.
 func CloneWithoutBlockingFlags(ctx context.Context, run Runner, snapshot, to string) error {
-	if err := withOpen(snapshot, func(f *os.File) error { return changeEntry(createSnapshot, to, f.Fd()) }); err != nil {
+	if err := snapshotOne(snapshot, to); err != nil {
 		return err
 	}
 	copies := map[uint64]string{} // by the inode of the original, for its other hard links

@@ -55,10 +55,15 @@ const maxAttempts = 5
 // ErrChanging says that a snapshot will only succeed while the volume's container is frozen.
 var ErrChanging = errors.New("nested subvolumes keep being deleted or renamed")
 
+// snapshotOne takes a writable snapshot of a subvolume, without those inside it.
+func snapshotOne(from, to string) error {
+	return withOpen(from, func(f *os.File) error { return changeEntry(createSnapshot, to, f.Fd()) })
+}
+
 // snapshotTree takes writable snapshots of a subvolume and of those inside it. If there are any, it marks all.
 func snapshotTree(ctx context.Context, from, to string) error {
 	if !MayHaveNested(from) {
-		return withOpen(from, func(f *os.File) error { return changeEntry(createSnapshot, to, f.Fd()) })
+		return snapshotOne(from, to)
 	}
 	fd, err := unix.OpenTree(unix.AT_FDCWD, from, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC) // without the mounts inside it
 	if err != nil {
