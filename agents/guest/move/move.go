@@ -74,7 +74,7 @@ type Arrivals interface {
 	Join(ctx context.Context, j job.Job, c *tunnel.Conn, ask string) error
 	// Loaded fails unless the state of a guest is there.
 	Loaded(ctx context.Context, j job.Job) error
-	// TakeDisks activates the disks of a guest that stays paused after its hand-over.
+	// TakeDisks activates the disks of a guest after its hand-over.
 	TakeDisks(ctx context.Context, j job.Job) error
 }
 

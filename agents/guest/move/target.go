@@ -11,11 +11,9 @@ import (
 	"time"
 
 	"etcpve/agents/guest/guestkit"
-	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/conntrack"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/kit/wait"
-	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
@@ -236,7 +234,7 @@ func (j transfer) settle(ctx context.Context) (came bool, err error) {
 			if err := j.handOverCopies(ctx, j.Text("source"), j.Node, c); err != nil {
 				return true, err
 			}
-			j.takeDisksIfPaused(ctx)
+			j.takeDisks(ctx)
 			return true, j.UnlockMigrated(ctx, j.VMID)
 		case node == j.Node:
 			return true, nil
@@ -253,16 +251,13 @@ func (j transfer) settle(ctx context.Context) (came bool, err error) {
 	}
 }
 
-// takeDisksIfPaused does for a guest that stays paused what resuming does for the others.
-func (j transfer) takeDisksIfPaused(ctx context.Context) {
+// takeDisks activates the disks of a guest that has migrated live. That must precede the removal of
+// its lock, because another task may then use them before the agent has resumed the guest.
+func (j transfer) takeDisks(ctx context.Context) {
 	if j.Text(keyStarted) != "1" {
 		return
 	}
-	state, err := view.Dir(j.Tree).Power(j.VMID)
-	if err == nil && power.State(state) == power.Paused {
-		err = j.arrivals.TakeDisks(ctx, j.Job)
-	}
-	if err != nil {
+	if err := j.arrivals.TakeDisks(ctx, j.Job); err != nil {
 		j.Log.Warnf("%s", err)
 	}
 }

@@ -45,6 +45,9 @@ type cluster struct {
 // process of their own they can be killed.
 const agentEnv = "MIGRATE_TEST_AGENTS"
 
+// onlyTasksEnv makes a node run without the agent of VMs.
+const onlyTasksEnv = "MIGRATE_TEST_ONLY_TASKS"
+
 func TestMain(m *testing.M) {
 	if where := os.Getenv(agentEnv); where != "" {
 		part := strings.Split(where, ":")
@@ -98,6 +101,9 @@ func serveNode(ctx context.Context, p node.Node) error {
 	tasks, err := task.New(all)
 	if err != nil {
 		return err
+	}
+	if os.Getenv(onlyTasksEnv) != "" {
+		return tasks.Run(ctx)
 	}
 	done := make(chan error, 2)
 	go func() { done <- vms.Run(ctx) }()
@@ -166,11 +172,12 @@ func (c *cluster) place(i int) node.Node {
 }
 
 // spawn starts the agents of a node.
-func (c *cluster) spawn(i int) {
+func (c *cluster) spawn(i int, env ...string) {
 	c.Helper()
 	p := c.place(i)
 	agents := exec.Command(os.Args[0], "-test.run=^$")
 	agents.Env = append(os.Environ(), agentEnv+"="+p.Tree+":"+p.Node+":"+p.RunDir)
+	agents.Env = append(agents.Env, env...)
 	agents.Stderr = prefixed{c.T, p.Node}
 	c.must(agents.Start())
 	c.agents[i] = agents

@@ -48,5 +48,5 @@ func (arrivals) Join(ctx context.Context, j job.Job, c *tunnel.Conn, ask string)
 // Loaded fails unless QEMU has the state.
 func (arrivals) Loaded(ctx context.Context, j job.Job) error { return machine(j).Loaded(ctx) }
 
-// TakeDisks activates the disks of a VM that stays paused.
+// TakeDisks activates the disks of a VM after its hand-over.
 func (arrivals) TakeDisks(ctx context.Context, j job.Job) error { return machine(j).TakeDisks(ctx) }

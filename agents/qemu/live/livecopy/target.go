@@ -12,7 +12,7 @@ import (
 // Open lets a QEMU that was started to wait take disks and the state of the VM.
 // The drives are those to be filled; config is what QEMU was started with.
 func (e End) Open(ctx context.Context, config cmdline.Config, drives []string) error {
-	// Disks are taken over when the guest runs, not before: until then the other
+	// Disks are taken over after the hand-over, not before: until then the other
 	// QEMU may get them back.
 	err := e.Command(ctx, e.VMID, "migrate-set-capabilities", map[string]any{"capabilities": []map[string]any{
 		{"capability": "late-block-activate", "state": true},
@@ -53,7 +53,7 @@ func (e End) Loaded(ctx context.Context) error {
 	}
 }
 
-// TakeDisks activates the disks of a VM that stays paused after its hand-over. QEMU would do that
+// TakeDisks activates the disks of a paused VM after its hand-over. QEMU would do that
 // only when the guest runs, and until then aborts at a resize or another migration.
 func (e End) TakeDisks(ctx context.Context) error {
 	if e.talk(ctx, "blockdev-set-active", map[string]any{"active": true}, nil) == nil {
