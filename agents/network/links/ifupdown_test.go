@@ -87,15 +87,17 @@ func (m *machine) compareWithPeer(ifup string, g *fileWriter, main, sourced stri
 			m.Fatal(err)
 		}
 	}
-	m.powerOn(strings.Contains(about, "dhcp"))
-	if said := m.sh("%s >/run/said 2>&1 || { echo it has failed:; cat /run/said; }", ifup); said != "" {
-		m.Errorf("%s%s: %s", about, ifup, said)
-		return previous
+	runPeer := func() string {
+		m.powerOn(strings.Contains(about, "dhcp"))
+		if said := m.sh("%s >/run/said 2>&1 || { echo it has failed:; cat /run/said; }", ifup); said != "" {
+			m.Fatalf("%s%s: %s", about, ifup, said)
+		}
+		if g.isClassic {
+			return m.outcome()
+		}
+		return strings.NewReplacer(" proto kernel", "", "forwarding=1", "forwarding=0").Replace(m.outcome())
 	}
-	want := m.outcome()
-	if !g.isClassic {
-		want = strings.NewReplacer(" proto kernel", "", "forwarding=1", "forwarding=0").Replace(want)
-	}
+	want := runPeer()
 
 	sources, err := interfaces.ReadSources(os.DirFS("/"), main)
 	f := sources.Parse(main, nil)
@@ -107,6 +109,7 @@ func (m *machine) compareWithPeer(ifup string, g *fileWriter, main, sourced stri
 		m.Errorf("%s: %v, %v, refused %v", about, err, invalid, refused)
 		return previous
 	}
+	outcomes, allMatch := map[string]string{}, true
 	for when, before := range map[string]Config{"a boot": {}, "an apply": previous} {
 		m.powerOn(usesDHCP(before) || usesDHCP(c))
 		for _, next := range []Config{before, c} {
@@ -115,7 +118,19 @@ func (m *machine) compareWithPeer(ifup string, g *fileWriter, main, sourced stri
 				m.Errorf("%safter %s: %v, %v", about, when, err, r.Err())
 			}
 		}
-		if got := m.outcome(); got != want {
+		outcomes[when] = m.outcome()
+		allMatch = allMatch && outcomes[when] == want
+	}
+	// ifupdown2 reads links from a cache that another thread updates, so on a busy machine it can give a VLAN
+	// the earlier MTU of its bond. Two of its three runs decide. Our own runs are never repeated.
+	if !allMatch && !g.isClassic {
+		if second := runPeer(); second != want && runPeer() == second {
+			m.Logf("seed %d: the first run of ifupdown2 differs from the next two:\n%s", g.seed, want)
+			want = second
+		}
+	}
+	for when, got := range outcomes {
+		if got != want {
 			m.Errorf("%safter %s:\n%s", about, when, m.sh("cat >/run/want <<'END'\n%s\nEND\ndiff -U2 /run/want - <<'END' || true\n%s\nEND", want, got))
 		}
 	}
