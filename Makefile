@@ -93,7 +93,7 @@ parts: verdict
 ## check: format, vet, staticcheck, dead code, house rules
 check:
 	@unformatted=$$(gofmt -l cfs agents plugins fixtures contrib 2>/dev/null); test -z "$$unformatted" || { echo "not gofmt-clean: $$unformatted"; exit 1; }
-	$(GO) vet ./...
+	GO="$(GO)" contrib/vet
 	$(GO) tool staticcheck ./...
 	@GO="$(GO)" contrib/deadcode
 	$(GO) test -count=1 ./fixtures/house
