@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -199,7 +198,9 @@ func (d domain) initialize(ctx context.Context, c *method.Call) error {
 		if item.State == cephcluster.Failed {
 			return fmt.Errorf("%s: %s", cephcluster.File, item.Reason)
 		}
-		if _, missing := os.Stat(filepath.Join(d.Tree, cephconf.Path)); err == nil && (missing != nil || !reported) {
+		// The operator may have prepared ceph.conf, so only the fsid shows that the agent has written it.
+		conf, unreadable := d.view().Text(cephconf.Path)
+		if err = errors.Join(err, unreadable); err == nil && (!reported || cephconf.Parse(conf).Get("global", "fsid") == "") {
 			return state.Waitf("%s is saved, but not applied yet: %s", cephcluster.File, cmp.Or(item.Reason, "the Ceph agent has not reported"))
 		}
 		return err

@@ -16,6 +16,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"etcpve/agents/ceph/client"
 	"etcpve/agents/ceph/daemon"
@@ -246,6 +247,28 @@ func TestWhatCephDoesNotSayIsNotMadeUp(t *testing.T) {
 	f.refuses("GET status", "not initialized")
 	t.Setenv("PATH", "")
 	f.refuses("GET status", "not installed")
+}
+
+// A node reports the cluster as pending while another node creates it.
+func TestInitWaitsUntilAPreparedConfHasItsFSID(t *testing.T) {
+	f := newFixture(t)
+	f.outcome = cephcluster.Item{State: cephcluster.Pending, Reason: "another node has the lock"}
+	f.report("waiting for the Ceph agent")
+	synctest.Test(t, func(t *testing.T) {
+		initialize := func(conf string) error {
+			f.write(f.Tree, "ceph.conf", conf)
+			c := &method.Call{Caller: method.Administrator, Rights: f.rights, Values: schema.Values{}}
+			_, err := method.Use(t.Context(), Table(f.Options), "POST", "/nodes/n1/ceph/init", c)
+			return err
+		}
+		const prepared = "[global]\n\tmon_max_pg_per_osd = 600\n"
+		if err := initialize(prepared); err == nil || !strings.Contains(err.Error(), f.outcome.Reason) {
+			t.Errorf("without an fsid: got %v, want an error with %q", err, f.outcome.Reason)
+		}
+		if err := initialize(prepared + "\tfsid = 84dbcd7e-403b-4f4f-9103-4bfb7aaacbbe\n"); err != nil {
+			t.Errorf("with an fsid: %v", err)
+		}
+	})
 }
 
 func TestPoolsAreSections(t *testing.T) {
