@@ -207,6 +207,7 @@ func (m *Mount) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse
 	}
 	out.Fh = m.handles.add(h)
 	out.OpenFlags = h.openFlags()
+	m.keepSize(out.Fh, h)
 	return fuse.OK
 }
 

@@ -71,7 +71,7 @@ func (m *Mount) enter(e tree.Entry, out *fuse.EntryOut) {
 	if m.queue.bell.IsRunning() { // nobody else takes a name back
 		out.SetEntryTimeout(validity)
 	}
-	if lasting {
+	if lasting && m.mayCacheSize(out.NodeId, out.Size) {
 		out.SetAttrTimeout(validity)
 	}
 }
@@ -160,7 +160,9 @@ func (m *Mount) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut
 			return fuse.OK
 		}
 	}
-	return m.attributes(in.NodeId, out)
+	status := m.attributes(in.NodeId, out)
+	out.Size, _ = m.unread.SizeFor(in.Pid, in.NodeId, out.Size, m.cfg.Now())
+	return status
 }
 
 func (m *Mount) attributes(id uint64, out *fuse.AttrOut) fuse.Status {
@@ -179,7 +181,7 @@ func (m *Mount) attributes(id uint64, out *fuse.AttrOut) fuse.Status {
 	default:
 		e, lasting := m.latest(n.entry)
 		m.fill(&out.Attr, e)
-		if lasting {
+		if lasting && m.mayCacheSize(id, out.Size) {
 			out.SetTimeout(validity)
 		}
 	}

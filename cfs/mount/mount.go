@@ -39,6 +39,7 @@ import (
 	"etcpve/cfs/mount/origin"
 	"etcpve/cfs/mount/review"
 	"etcpve/cfs/mount/transaction"
+	"etcpve/cfs/mount/unread"
 	"etcpve/cfs/mount/users"
 	"etcpve/cfs/mount/virtual"
 	"etcpve/cfs/mount/watch"
@@ -127,6 +128,7 @@ type Mount struct {
 	work   sync.WaitGroup // goroutines of the mount
 
 	handles  handles
+	unread   unread.Files
 	listings *listing.Table[fuse.DirEntry]
 	locals   *local.Store
 	names    *virtual.Names

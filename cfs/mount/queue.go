@@ -39,12 +39,15 @@ type queue struct {
 
 	bell    *bell.Ringer
 	ringing atomic.Pointer[ringing] // what is being rung
+
+	toldVersion atomic.Uint64 // of the last change that the kernel has been told of
 }
 
 func (q *queue) init(m *Mount) {
 	q.m, q.bell = m, bell.NewRinger()
 	q.hot, q.gone, q.byInode = map[local.Place]int{}, map[local.Place]tree.Entry{}, map[uint64]tree.Entry{}
 	q.more = make(chan struct{}, 1)
+	q.toldVersion.Store(m.cfg.Tree.Version())
 }
 
 // Applied is told of changes in the order in which they were applied. It does
@@ -250,6 +253,7 @@ func (q *queue) tellChange(c tree.Change, own origin.Origin) {
 	if !(own == origin.Written && c.Kind == tree.Modified || own == origin.Made && c.Kind == tree.Created) {
 		q.m.device.Invalidate(q.m.number(c.Inode))
 	}
+	q.toldVersion.Store(c.Version)
 	if structural {
 		for _, at := range names {
 			q.m.device.Invalidate(nodeID(at.Parent))

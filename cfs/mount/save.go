@@ -33,6 +33,7 @@ func (m *Mount) createVirtual(in *fuse.CreateIn, name string, out *fuse.CreateOu
 
 // Read returns part of what the file held when it was opened.
 func (m *Mount) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
+	m.unread.Remove(in.Fh)
 	h, ok := m.handles.get(in.Fh)
 	if !ok {
 		return nil, fuse.EBADF
@@ -282,6 +283,7 @@ func (m *Mount) Fsync(cancel <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 // Release is called after the last descriptor is closed. Nobody sees an error
 // any more, so Flush has done what it could.
 func (m *Mount) Release(_ <-chan struct{}, in *fuse.ReleaseIn) {
+	m.unread.Remove(in.Fh)
 	h, ok := m.handles.remove(in.Fh)
 	if !ok {
 		return
