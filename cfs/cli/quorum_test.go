@@ -40,7 +40,21 @@ func TestNoQuorumComesFirst(t *testing.T) {
 		}
 	}
 	other := errors.New("unrelated")
-	if lacksQuorum(other) != other || lacksQuorum(nil) != nil {
+	if explainQuorum(other) != other || explainQuorum(nil) != nil {
 		t.Error("another error is changed")
+	}
+}
+
+func TestAQuorumThatIsBackIsStillNamed(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root: other users are also refused for lack of rights")
+	}
+	dir := t.TempDir()
+	if err := os.WriteFile(dir+"/.members", []byte(`{"nodename": "a", "cluster": {"name": "c", "quorate": 1}}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	err := explainQuorum(&fs.PathError{Op: "open", Path: dir + "/power/100", Err: syscall.EACCES})
+	if want := "no quorum: " + dir + " was read-only for a moment"; !strings.HasPrefix(err.Error(), want) {
+		t.Errorf("got %q, want %q", err, want)
 	}
 }

@@ -58,7 +58,7 @@ func (t *Tool) Run(ctx context.Context, args []string, in io.Reader, out, err io
 	}
 	if e == nil {
 		call.In, call.Out, call.Err = in, out, err
-		e = lacksQuorum(command.Run(ctx, call))
+		e = explainQuorum(command.Run(ctx, call))
 	}
 	return t.answer(command, e, err)
 }

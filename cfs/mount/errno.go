@@ -30,7 +30,8 @@ var (
 	errRenamed     = errors.New("the file was renamed after its name was looked up")
 )
 
-// errnos says which errno a program sees for each reason.
+// errnos says which errno a program sees for each reason. Clients rely on root getting EACCES from an
+// ordinary file only for lack of quorum: see treefile.IsDueToQuorum.
 var errnos = []struct {
 	reason error
 	errno  syscall.Errno

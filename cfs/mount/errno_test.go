@@ -3,11 +3,14 @@ package mount
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"etcpve/cfs/consensus"
+	"etcpve/cfs/layout/treefile"
 	"etcpve/cfs/tree"
 )
 
@@ -26,6 +29,31 @@ func TestRefusedIsNotUncertain(t *testing.T) {
 		} {
 			if !isErrno(err, c.want) {
 				t.Errorf("%s after %v: %v; want %v", what, c.fails, err, c.want)
+			}
+		}
+	}
+}
+
+func TestAClientRecognizesALostQuorumAfterItsReturn(t *testing.T) {
+	r := newRig(t)
+	r.write("a", "1")
+	if err := os.MkdirAll(r.path("priv/lock/held"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	r.lost.Store(true)
+	withoutQuorum := []error{
+		os.WriteFile(r.path("a"), []byte("2"), 0), os.WriteFile(r.path("b"), []byte("2"), 0), os.Truncate(r.path("a"), 0),
+		os.Mkdir(r.path("d"), 0), os.Remove(r.path("a")), os.Rename(r.path("a"), r.path("c")),
+	}
+	r.lost.Store(false)
+	withQuorum := []error{
+		os.Remove(r.path(".members")), exec.Command(r.path("a")).Run(),
+		os.Rename(r.path("priv/lock/held"), r.path("priv/lock/other")), os.Chtimes(r.path("priv/lock/held"), time.Unix(0, 0), time.Unix(0, 0)),
+	}
+	for want, failures := range map[bool][]error{true: withoutQuorum, false: withQuorum} {
+		for _, err := range failures {
+			if got := treefile.IsDueToQuorum(r.path(""), err); got != want || !isErrno(err, syscall.EACCES) {
+				t.Errorf("IsDueToQuorum(%v) = %t, want EACCES and %t", err, got, want)
 			}
 		}
 	}

@@ -27,15 +27,10 @@ const (
 	patiencePoll = 200 * time.Millisecond
 )
 
-// away reports whether a failure comes from the tree as a whole: its daemon has
-// ended, nothing is mounted, or it takes no changes because it has no quorum,
-// which it shows by modes without a write bit.
+// away reports whether a failure comes from the tree as a whole: pmxcfs has exited, nothing is
+// mounted, or the node had no quorum.
 func (f Files) away(err error) bool {
-	if treefile.IsDisconnected(err) {
-		return true
-	}
-	info, e := treefile.StatNow(filepath.Join(f.Tree, "nodes", f.Node))
-	return e != nil || errors.Is(err, syscall.EACCES) && info.Mode().Perm()&0o222 == 0
+	return treefile.IsDisconnected(err) || f.present() != nil || treefile.IsDueToQuorum(f.Tree, err)
 }
 
 // present refuses to conclude anything from a file that is not there while the

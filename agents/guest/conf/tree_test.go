@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"testing"
 
 	"etcpve/cfs/layout"
@@ -50,4 +51,16 @@ func TestConfigurationsAreOfOneMoment(t *testing.T) {
 	if got, err := f.Configurations(t.Context()); err != nil || got != nil {
 		t.Errorf("%q, %v", got, err)
 	}
+}
+
+func TestWorkIsRepeatedAfterAShortLossOfQuorum(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root: other users are also refused for lack of rights")
+	}
+	f := newTree(t)
+	var next error = &os.PathError{Op: "open", Path: f.Tree + "/power/100", Err: syscall.EACCES}
+	must(t, f.Patiently(t.Context(), func() (err error) {
+		err, next = next, nil
+		return err
+	}))
 }

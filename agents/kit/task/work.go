@@ -89,7 +89,8 @@ func (a *Agent) begin(ctx context.Context, f File) error {
 
 // needsRepair reports whether a task that has failed may not have been able to clean up.
 func (a *Agent) needsRepair(r Request, err error) bool {
-	if !a.writable() || treefile.IsDisconnected(err) || IsTreeFull(a.Tree, err) || errors.Is(err, ErrUnfinished) || errors.Is(err, errPanic) {
+	couldNotSave := !a.writable() || treefile.IsDisconnected(err) || treefile.IsDueToQuorum(a.Tree, err) || IsTreeFull(a.Tree, err)
+	if couldNotSave || errors.Is(err, ErrUnfinished) || errors.Is(err, errPanic) {
 		return true
 	}
 	if w := a.Workers; w.Hung != nil && w.IsLong(r) {

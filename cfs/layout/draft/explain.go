@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"etcpve/cfs/layout/treefile"
 )
 
 // An explained is an error of the cluster file system with its reason, which an errno cannot carry.
@@ -24,11 +26,8 @@ func Explain(err error) error {
 	if _, done := errors.AsType[*explained](err); done || err == nil {
 		return err
 	}
-	if e, ok := errors.AsType[*os.LinkError](err); ok {
-		return explain(e.New, err)
-	}
-	if e, ok := errors.AsType[*os.PathError](err); ok {
-		return explain(e.Path, err)
+	if call, ok := treefile.FailedCall(err); ok {
+		return explain(call.Path, err)
 	}
 	return err
 }
@@ -39,33 +38,17 @@ func explain(path string, err error) error {
 	if !invalid && !errors.Is(err, syscall.EACCES) {
 		return err
 	}
-	tree, ok := treeOf(path)
+	tree, ok := treefile.RootOf(path)
 	switch {
 	case !ok:
 	case invalid:
 		if reason := lastRefusal(tree, strings.TrimPrefix(path, tree+"/")); reason != "" {
 			return &explained{reason, err}
 		}
-	case lacksQuorum(tree):
+	case treefile.IsDueToQuorum(tree, err):
 		return &explained{"cluster not ready - no quorum?", err}
 	}
 	return err
-}
-
-// treeOf finds the root of the cluster file system that a path is in.
-func treeOf(path string) (tree string, ok bool) {
-	for tree = filepath.Dir(path); tree != filepath.Dir(tree); tree = filepath.Dir(tree) {
-		if _, err := os.Stat(filepath.Join(tree, ".members")); err == nil {
-			return tree, true
-		}
-	}
-	return "", false
-}
-
-// lacksQuorum reports whether a tree is read-only, which its directories show while there is no quorum.
-func lacksQuorum(tree string) bool {
-	info, err := os.Stat(filepath.Join(tree, "nodes"))
-	return err == nil && info.Mode().Perm()&0o222 == 0
 }
 
 // lastRefusal returns the newest line of .rejected about a file, as "FILE:LINE:COLUMN: KEY: REASON".

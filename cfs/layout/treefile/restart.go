@@ -67,16 +67,14 @@ func Do(path string, access func() error) error {
 // A treeState is what one look at the tree has shown.
 type treeState struct {
 	isMounted   bool
+	hasQuorum   bool
 	mount       uint64 // the ID of the mount
 	isRejoining bool   // it has had no quorum for less than restartTimeout
 	isOverdue   bool   // it has been away for restartTimeout
 }
 
 func (t *awaitedTree) look() treeState {
-	var nodes unix.Statx_t
-	_, err := retryInterrupted(func() (int, error) { // forced, because the kernel remembers the attributes of a daemon that has died
-		return 0, unix.Statx(unix.AT_FDCWD, filepath.Join(t.path, "nodes"), unix.AT_STATX_FORCE_SYNC, unix.STATX_MODE|unix.STATX_MNT_ID_UNIQUE, &nodes)
-	})
+	nodes, err := statNodes(t.path)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err != nil {
@@ -84,9 +82,9 @@ func (t *awaitedTree) look() treeState {
 		return treeState{isOverdue: time.Since(t.awaySince) > restartTimeout}
 	}
 	t.awaySince = time.Time{}
-	if nodes.Mode&0o222 != 0 { // without quorum, the tree shows no write bits
+	if hasWriteBits(nodes) {
 		t.readOnlySince = time.Time{}
-		return treeState{isMounted: true, mount: nodes.Mnt_id}
+		return treeState{isMounted: true, hasQuorum: true, mount: nodes.Mnt_id}
 	}
 	t.readOnlySince = cmp.Or(t.readOnlySince, time.Now())
 	return treeState{isMounted: true, mount: nodes.Mnt_id, isRejoining: time.Since(t.readOnlySince) < restartTimeout}
@@ -99,6 +97,9 @@ func (t *awaitedTree) isDueToRestart(err error, before treeState) bool {
 	}
 	after := t.look()
 	if IsUnanswered(err) || !after.isMounted || after.mount != before.mount {
+		return true
+	}
+	if after.hasQuorum && provesLostQuorum(t.path, err) {
 		return true
 	}
 	return errors.Is(err, unix.EACCES) && (before.isRejoining || after.isRejoining)

@@ -118,3 +118,20 @@ func TestASaveWaitsForAQuorumThatIsLostForAMoment(t *testing.T) {
 		}
 	})
 }
+
+func TestASaveIsRepeatedIfTheQuorumIsAlreadyBack(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root: other users are also refused for lack of rights")
+	}
+	tree, _ := awaitedDir(t)
+	calls := 0
+	err := Do(tree, func() error {
+		if calls++; calls == 1 {
+			return &fs.PathError{Op: "open", Path: tree + "/power/100", Err: syscall.EACCES}
+		}
+		return nil
+	})
+	if err != nil || calls != 2 {
+		t.Errorf("got %v after %d calls, want success at the second", err, calls)
+	}
+}

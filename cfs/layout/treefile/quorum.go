@@ -1,0 +1,74 @@
+package treefile
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"etcpve/cfs/layout"
+
+	"golang.org/x/sys/unix"
+)
+
+// changingCalls are the names that package os gives the calls that change a file. Others, such as
+// executing a file, are refused with quorum too.
+var changingCalls = []string{"open", "write", "truncate", "sync", "close", "mkdir", "remove", "rename"}
+
+// RootOf returns the root of the cluster file system that path is in.
+func RootOf(path string) (tree string, ok bool) {
+	for tree = filepath.Dir(path); tree != filepath.Dir(tree); tree = filepath.Dir(tree) {
+		if _, err := os.Stat(filepath.Join(tree, ".members")); err == nil {
+			return tree, true
+		}
+	}
+	return "", false
+}
+
+// FailedCall returns the call and the file that err is about. The file of a rename is its target.
+func FailedCall(err error) (call *fs.PathError, ok bool) {
+	if e, ok := errors.AsType[*os.LinkError](err); ok {
+		return &fs.PathError{Op: e.Op, Path: e.New, Err: e.Err}, true
+	}
+	return errors.AsType[*fs.PathError](err)
+}
+
+// IsDueToQuorum reports whether the cluster file system at tree has refused a change for lack of quorum.
+func IsDueToQuorum(tree string, err error) bool {
+	if !errors.Is(err, unix.EACCES) {
+		return false
+	}
+	return provesLostQuorum(tree, err) || IsReadOnly(tree)
+}
+
+// IsReadOnly reports whether a tree has no quorum now.
+func IsReadOnly(tree string) bool {
+	nodes, err := statNodes(tree)
+	return err == nil && !hasWriteBits(nodes)
+}
+
+// provesLostQuorum reports whether err can have no other cause, even if the quorum is back by now.
+// With quorum, pmxcfs returns EACCES to root only for virtual files and locks.
+func provesLostQuorum(tree string, err error) bool {
+	call, ok := FailedCall(err)
+	if !ok || !errors.Is(call.Err, unix.EACCES) || !slices.Contains(changingCalls, call.Op) {
+		return false
+	}
+	name, isInTree := strings.CutPrefix(call.Path, filepath.Clean(tree)+"/")
+	isOrdinary := !strings.HasPrefix(name, ".") && !layout.IsBelowLocks(name)
+	return isInTree && isOrdinary && os.Geteuid() == 0
+}
+
+// statNodes asks pmxcfs itself for the directory "nodes". The kernel's cache outlives the daemon, and
+// lags behind a change of the quorum.
+func statNodes(tree string) (nodes unix.Statx_t, err error) {
+	_, err = retryInterrupted(func() (int, error) {
+		return 0, unix.Statx(unix.AT_FDCWD, filepath.Join(tree, "nodes"), unix.AT_STATX_FORCE_SYNC, unix.STATX_MODE|unix.STATX_MNT_ID_UNIQUE, &nodes)
+	})
+	return nodes, err
+}
+
+// hasWriteBits is false for every directory of a tree without quorum.
+func hasWriteBits(dir unix.Statx_t) bool { return dir.Mode&0o222 != 0 }
