@@ -3,9 +3,15 @@ package move
 import (
 	"context"
 	"errors"
+	"io/fs"
+	"path/filepath"
 
 	"etcpve/agents/guest/job"
+	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/tunnel"
+	"etcpve/agents/kit/wait"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/treefile"
 )
 
 // Ran notes whether a guest runs or is paused, before anything stops it.
@@ -50,3 +56,33 @@ func (off) Start(context.Context, job.Job, Request) error             { return e
 func (off) Join(context.Context, job.Job, *tunnel.Conn, string) error { return errOff }
 func (off) Loaded(context.Context, job.Job) error                     { return errOff }
 func (off) TakeDisks(context.Context, job.Job) error                  { return errOff }
+
+// awaitResume waits until the target reports that a guest runs again after its live migration, or warns
+// that it does not. The guest has moved in either case.
+func (m *Move) awaitResume(ctx context.Context) {
+	if m.live == nil || m.Text(keyRan) != "1" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, startWait)
+	defer cancel()
+	for {
+		report := m.on(m.Target).Said(m.VMID)
+		if report.Value("guest") == "running" || m.isResumeSuperseded() {
+			return
+		}
+		if wait.Sleep(ctx, lookPoll) != nil {
+			m.warnNotRunning(report)
+			return
+		}
+	}
+}
+
+// isResumeSuperseded reports whether the guest was stopped, paused or moved on after its hand-over.
+func (m *Move) isResumeSuperseded() bool {
+	_, err := treefile.Stat(filepath.Join(m.Tree, m.on(m.Target).Path(m.VMID)))
+	if errors.Is(err, fs.ErrNotExist) {
+		return true
+	}
+	state, err := view.Dir(m.Tree).Power(m.VMID)
+	return err == nil && power.State(state) != power.Running
+}

@@ -9,7 +9,7 @@ import (
 	"etcpve/agents/kit/wait"
 )
 
-// startWait is how long a move waits for the other node to report the start of its guest.
+// startWait is how long a move waits for the other node to report that the guest runs.
 const startWait = 30 * time.Second
 
 // shutdown shuts down a guest that moves by a restart. Its downtime begins here.
@@ -33,7 +33,8 @@ func (m *Move) awaitStart(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, startWait)
 	defer cancel()
 	for {
-		switch said := m.on(m.Target).Said(m.VMID); {
+		said := m.on(m.Target).Said(m.VMID)
+		switch {
 		case said.Value("guest") == "running":
 			return
 		case said.State == reconcile.Failed:
@@ -41,8 +42,16 @@ func (m *Move) awaitStart(ctx context.Context) {
 			return
 		}
 		if wait.Sleep(ctx, lookPoll) != nil {
-			m.Log.Warnf("node '%s' has not reported that %s is running", m.Target, m.name())
+			m.warnNotRunning(said)
 			return
 		}
+	}
+}
+
+// warnNotRunning ends a wait for the guest on the target, with the errors of its last report there.
+func (m *Move) warnNotRunning(last reconcile.Document) {
+	m.Log.Warnf("node '%s' has not reported that %s is running", m.Target, m.name())
+	for _, text := range last.Errors {
+		m.Log.Printf("node '%s': %s", m.Target, text)
 	}
 }

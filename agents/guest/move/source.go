@@ -138,6 +138,7 @@ func (j transfer) send(ctx context.Context, p *Plan) error {
 	cancel(nil)
 	m.await(ctx, abortWait)
 	m.awaitStart(ctx)
+	m.awaitResume(ctx)
 	return nil
 }
 

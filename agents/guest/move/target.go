@@ -47,6 +47,8 @@ type session struct {
 	mu sync.Mutex // one request at a time, but for what runs along
 
 	received []string // the volumes that this node has made for the guest
+
+	isFinished atomic.Bool // the guest is here and unlocked
 }
 
 // take lets a guest come that another node sends.
@@ -73,6 +75,9 @@ func (j transfer) take(ctx context.Context) error {
 	defer watching.Wait()
 	l.Serve(work, s.serve, func(err error) { j.Log.Printf("connection refused: %s", err) })
 	cancel()
+	if s.isFinished.Load() { // a lock that the guest has now is that of its next migration
+		return nil
+	}
 	if ctx.Err() != nil {
 		var end context.CancelFunc
 		ctx, end = context.WithTimeout(context.WithoutCancel(ctx), leaveWait)
@@ -204,6 +209,7 @@ func (s *session) work(ctx context.Context, c *tunnel.Conn, q Request) (answer, 
 		if err == nil && !came {
 			err = errAborted
 		}
+		s.isFinished.Store(err == nil)
 		return answer{}, err
 	case askAbort:
 		if node, _, err := s.where(ctx); err == nil && node == s.Node {
@@ -236,7 +242,10 @@ func (j transfer) settle(ctx context.Context) (came bool, err error) {
 			}
 			j.takeDisks(ctx)
 			return true, j.UnlockMigrated(ctx, j.VMID)
-		case node == j.Node:
+		case node == j.Node: // the source has removed the lock, because this node did not confirm
+			if isAlive, err := j.Running(ctx, j.VMID); isAlive || err != nil {
+				j.takeDisks(ctx)
+			}
 			return true, nil
 		case j.Text(keyCommit) != "1" || !locked:
 			return false, j.discard(context.WithoutCancel(ctx))

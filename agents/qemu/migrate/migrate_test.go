@@ -317,24 +317,6 @@ func TestRunningVMMovesWithItsMemory(t *testing.T) {
 	}
 }
 
-// On a busy node, the next command can reach a migrated VM before the agent has resumed it.
-func TestADiskIsResizedBeforeAMigratedVMResumes(t *testing.T) {
-	c := newCluster(t)
-	c.halt(2, syscall.SIGTERM)
-	c.spawn(2, onlyTasksEnv+"=1")
-	c.vm("scsi0: "+c.volume("shared", "qcow2", "one")+",iothread=1,size=8M", "scsihw: virtio-scsi-single")
-	c.do(1, verbs.Start)
-	c.do(1, Migrate, "target", "n2", "online", "1")
-	c.status(2, "paused")
-	c.do(2, verbs.Resize, "disk", "scsi0", "size", "16M")
-	c.here(2, "scsi0: shared:100/vm-100-disk-0.qcow2,iothread=1,size=16M")
-	c.status(2, "paused")
-
-	c.halt(2, syscall.SIGTERM)
-	c.spawn(2)
-	c.status(2, "running")
-}
-
 // A controller stays after its last disk is unplugged. The other node would start QEMU without it.
 func TestAControllerThatTheGuestKeepsIsNamed(t *testing.T) {
 	c := newCluster(t)

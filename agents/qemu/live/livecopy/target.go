@@ -59,6 +59,10 @@ func (e End) TakeDisks(ctx context.Context) error {
 	if e.talk(ctx, "blockdev-set-active", map[string]any{"active": true}, nil) == nil {
 		return nil
 	}
+	var status struct{ Running bool }
+	if e.talk(ctx, "query-status", nil, &status) == nil && status.Running {
+		return nil // its disks are active, and it may have an NBD server by now
+	}
 	var drives []struct {
 		Inserted struct {
 			Node string `json:"node-name"`
