@@ -33,6 +33,10 @@ func TestADiskIsResizedBeforeAMigratedVMResumes(t *testing.T) {
 	c.halt(2, syscall.SIGTERM)
 	c.spawn(2)
 	c.status(2, "running")
+	c.awaitEnd(1, Migrate)
+	if got := c.file(1, Migrate); !strings.Contains(got, "\nstatus: OK\n") {
+		t.Errorf("the migration has ended with\n%s\nwant the status OK", got)
+	}
 }
 
 func TestAMigrationWarnsOfAVMThatDoesNotResume(t *testing.T) {
