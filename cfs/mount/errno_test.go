@@ -3,7 +3,6 @@ package mount
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -12,6 +11,8 @@ import (
 	"etcpve/cfs/consensus"
 	"etcpve/cfs/layout/treefile"
 	"etcpve/cfs/tree"
+
+	"golang.org/x/sys/unix"
 )
 
 // TestRefusedIsNotUncertain: without quorum nothing happens, but what was on its way when
@@ -46,8 +47,10 @@ func TestAClientRecognizesALostQuorumAfterItsReturn(t *testing.T) {
 		os.Mkdir(r.path("d"), 0), os.Remove(r.path("a")), os.Rename(r.path("a"), r.path("c")),
 	}
 	r.lost.Store(false)
+	// A real exec could deadlock: this process serves the mount, and its garbage collector waits for the vfork.
+	notExecutable := &os.PathError{Op: "fork/exec", Path: r.path("a"), Err: unix.Access(r.path("a"), unix.X_OK)}
 	withQuorum := []error{
-		os.Remove(r.path(".members")), exec.Command(r.path("a")).Run(),
+		os.Remove(r.path(".members")), notExecutable,
 		os.Rename(r.path("priv/lock/held"), r.path("priv/lock/other")), os.Chtimes(r.path("priv/lock/held"), time.Unix(0, 0), time.Unix(0, 0)),
 	}
 	for want, failures := range map[bool][]error{true: withoutQuorum, false: withQuorum} {
