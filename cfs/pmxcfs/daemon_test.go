@@ -66,7 +66,11 @@ func (n *node) start(args ...string) {
 	n.ended = make(chan error, 1)
 	cmd, ended := n.cmd, n.ended
 	go func() { ended <- cmd.Wait() }()
-	n.t.Cleanup(func() { cmd.Process.Kill(); unix.Unmount(n.dir, unix.MNT_DETACH) })
+	n.t.Cleanup(func() {
+		cmd.Process.Kill()
+		unix.Unmount(n.dir, unix.MNT_DETACH)
+		os.Remove(socket(n.db)) // a killed daemon leaves it in /run
+	})
 	for deadline := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
 		if _, err := os.Stat(n.path(".version")); err == nil {
 			return
