@@ -290,7 +290,16 @@ func (j transfer) discard(ctx context.Context) error {
 
 // repairTake ends what an agent that died had begun.
 func (j transfer) repairTake(ctx context.Context) error {
-	_, err := j.settle(ctx)
+	node, _, err := j.where(ctx)
+	if err != nil {
+		return err
+	}
+	if node == j.Node {
+		if isMigrating, err := j.isMigratingFrom(node); isMigrating || err != nil {
+			return err
+		}
+	}
+	_, err = j.settle(ctx)
 	return err
 }
 

@@ -11,6 +11,7 @@ import (
 	"etcpve/agents/guest/holder"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/replica"
+	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
@@ -46,13 +47,35 @@ func (j transfer) repairMigrate(ctx context.Context) error {
 	case c == nil:
 		return j.stayWithoutFile(ctx)
 	case node == j.Text("target"):
-		return j.leave(ctx, node)
+		return j.repairAfterHandOver(ctx, node)
 	case node != j.Node:
 		return nil
 	case c.Main.Get("lock") != guestkit.LockMigrate:
 		return nil
 	}
 	return j.stay(ctx)
+}
+
+// repairAfterHandOver completes the migration of a guest that belongs to the target.
+func (j transfer) repairAfterHandOver(ctx context.Context, target string) error {
+	isMigrating, err := j.isMigratingFrom(target)
+	if err != nil {
+		return err
+	}
+	if isMigrating {
+		return j.cleanUpSource(ctx)
+	}
+	return j.leave(ctx, target)
+}
+
+// isMigratingFrom reports whether a node has begun a migration of the guest and not ended it. A repair
+// can run much later than its task, and the guest's lock then belongs to that migration.
+func (j transfer) isMigratingFrom(node string) (bool, error) {
+	all, err := task.Recent(j.Tree, node)
+	return slices.ContainsFunc(all, func(f task.File) bool {
+		hasBegun := f.Request.Params[keySession] != ""
+		return f.UPID.Type == j.sendType && f.UPID.ID == fmt.Sprint(j.VMID) && hasBegun && f.IsUnfinished()
+	}), err
 }
 
 // stayWithoutFile lets a guest go on whose file was removed during its live migration. Only the
@@ -135,7 +158,7 @@ func (j transfer) pairs() map[string]string {
 	return pairs
 }
 
-// leave removes from this node what has moved to another one.
+// leave does the steps after the hand-over that the target has not done, and cleans up this node.
 func (j transfer) leave(ctx context.Context, node string) error {
 	if err := j.bringFile(ctx, cmp.Or(j.Text(keyFrom), j.Node), node); err != nil {
 		return err
@@ -150,6 +173,11 @@ func (j transfer) leave(ctx context.Context, node string) error {
 			}
 		}
 	}
+	return j.cleanUpSource(ctx)
+}
+
+// cleanUpSource removes the process and the volumes that a migrated guest has left on this node.
+func (j transfer) cleanUpSource(ctx context.Context) error {
 	if err := j.guests.Discard(ctx, j.VMID); err != nil {
 		return err
 	}
