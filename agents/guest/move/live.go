@@ -8,8 +8,8 @@ import (
 
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/power"
+	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/tunnel"
-	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/treefile"
 )
@@ -63,18 +63,7 @@ func (m *Move) awaitResume(ctx context.Context) {
 	if m.live == nil || m.Text(keyRan) != "1" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, startWait)
-	defer cancel()
-	for {
-		report := m.on(m.Target).Said(m.VMID)
-		if report.Value("guest") == "running" || m.isResumeSuperseded() {
-			return
-		}
-		if wait.Sleep(ctx, lookPoll) != nil {
-			m.warnNotRunning(report)
-			return
-		}
-	}
+	m.awaitRunning(ctx, func(reconcile.Document) bool { return m.isResumeSuperseded() })
 }
 
 // isResumeSuperseded reports whether the guest was stopped, paused or moved on after its hand-over.

@@ -30,28 +30,31 @@ func (m *Move) awaitStart(ctx context.Context) {
 		return
 	}
 	m.Log.Printf("start %s on node '%s'", m.name(), m.Target)
+	m.awaitRunning(ctx, func(report reconcile.Document) bool {
+		if report.State != reconcile.Failed {
+			return false
+		}
+		m.Log.Warnf("%s failed to start: %s", m.name(), strings.Join(report.Errors, "; "))
+		return true
+	})
+}
+
+// awaitRunning waits until the target reports that the guest runs, or until giveUp returns true for
+// its report. After startWait it warns, with the errors of the last report.
+func (m *Move) awaitRunning(ctx context.Context, giveUp func(reconcile.Document) bool) {
 	ctx, cancel := context.WithTimeout(ctx, startWait)
 	defer cancel()
 	for {
-		said := m.on(m.Target).Said(m.VMID)
-		switch {
-		case said.Value("guest") == "running":
-			return
-		case said.State == reconcile.Failed:
-			m.Log.Warnf("%s failed to start: %s", m.name(), strings.Join(said.Errors, "; "))
+		report := m.on(m.Target).Said(m.VMID)
+		if report.Value("guest") == "running" || giveUp(report) {
 			return
 		}
 		if wait.Sleep(ctx, lookPoll) != nil {
-			m.warnNotRunning(said)
+			m.Log.Warnf("node '%s' has not reported that %s is running", m.Target, m.name())
+			for _, text := range report.Errors {
+				m.Log.Printf("node '%s': %s", m.Target, text)
+			}
 			return
 		}
-	}
-}
-
-// warnNotRunning ends a wait for the guest on the target, with the errors of its last report there.
-func (m *Move) warnNotRunning(last reconcile.Document) {
-	m.Log.Warnf("node '%s' has not reported that %s is running", m.Target, m.name())
-	for _, text := range last.Errors {
-		m.Log.Printf("node '%s': %s", m.Target, text)
 	}
 }
