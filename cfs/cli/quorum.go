@@ -4,13 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
-	"path/filepath"
 	"regexp"
 	"syscall"
 
 	"etcpve/cfs/format/lazyregexp"
-	"etcpve/cfs/format/members"
 	"etcpve/cfs/layout/treefile"
 )
 
@@ -34,17 +31,10 @@ func explainQuorum(err error) error {
 	tree, ok := treefile.RootOf(call.Path)
 	switch {
 	case !ok:
-	case treefile.IsReadOnly(tree) || isInMinority(tree):
+	case treefile.IsReadOnly(tree):
 		return fmt.Errorf("no quorum: %s is read-only until a majority of the nodes is online, see 'pvecm status' (%w)", tree, err)
 	case treefile.IsDueToQuorum(tree, call):
 		return fmt.Errorf("no quorum: %s was read-only for a moment, and is writable again (%w)", tree, err)
 	}
 	return err
-}
-
-// isInMinority reports whether the list of members says that the node has no quorum.
-func isInMinority(tree string) bool {
-	text, _ := os.ReadFile(filepath.Join(tree, ".members")) // an empty text names no cluster
-	m, err := members.Parse(text)
-	return err == nil && m.Cluster && !m.Quorate
 }

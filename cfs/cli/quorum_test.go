@@ -25,6 +25,13 @@ func TestNoQuorumComesFirst(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, ".members"), []byte(members), 0o600); err != nil {
 			t.Fatal(err)
 		}
+		mode := fs.FileMode(0o755)
+		if missing {
+			mode = 0o555 // as pmxcfs shows every directory without quorum
+		}
+		if err := os.Mkdir(filepath.Join(dir, "nodes"), mode); err != nil {
+			t.Fatal(err)
+		}
 		path := dir + "/priv/lock/file-user_cfg"
 		for _, err := range []error{
 			&fs.PathError{Op: "mkdir", Path: path, Err: syscall.EACCES},

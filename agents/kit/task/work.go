@@ -177,12 +177,8 @@ func IsTreeFull(tree string, err error) bool {
 	return errors.Is(err, unix.ENOSPC) && strings.Contains(err.Error(), tree+"/")
 }
 
-// writable reports whether the tree is there and takes changes. Without quorum
-// it shows no write bits.
-func (a *Agent) writable() bool {
-	info, err := treefile.StatNow(filepath.Join(a.Tree, Dir(a.Node)))
-	return err == nil && info.Mode().Perm()&0o222 != 0
-}
+// writable reports whether the node's task directory takes changes.
+func (a *Agent) writable() bool { return treefile.IsWritable(filepath.Join(a.Tree, Dir(a.Node))) }
 
 // watch ends a task that is to end.
 func (a *Agent) watch(ctx context.Context, f File, end context.CancelCauseFunc) {

@@ -49,6 +49,12 @@ func IsReadOnly(tree string) bool {
 	return err == nil && !hasWriteBits(nodes)
 }
 
+// IsWritable reports whether a directory of a tree takes changes now: it exists, and the tree has quorum.
+func IsWritable(dir string) bool {
+	info, err := StatNow(dir)
+	return err == nil && info.Mode()&writeBits != 0
+}
+
 // provesLostQuorum reports whether err can have no other cause, even if the quorum is back by now.
 // With quorum, pmxcfs returns EACCES to root only for virtual files and locks.
 func provesLostQuorum(tree string, err error) bool {
@@ -70,5 +76,7 @@ func statNodes(tree string) (nodes unix.Statx_t, err error) {
 	return nodes, err
 }
 
-// hasWriteBits is false for every directory of a tree without quorum.
-func hasWriteBits(dir unix.Statx_t) bool { return dir.Mode&0o222 != 0 }
+// writeBits are missing from the mode of every directory of a tree without quorum.
+const writeBits = 0o222
+
+func hasWriteBits(dir unix.Statx_t) bool { return dir.Mode&writeBits != 0 }
