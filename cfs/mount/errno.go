@@ -86,7 +86,8 @@ func (m *Mount) statusOf(err error) fuse.Status {
 
 // isAboutContent reports whether a save was refused for what it holds.
 func isAboutContent(err error) bool {
-	return errors.Is(err, review.ErrRefused) || errors.Is(err, users.ErrDenied) || errors.Is(err, tree.ErrTooBig) || errors.Is(err, tree.ErrNoSpace)
+	return errors.Is(err, review.ErrRefused) || errors.Is(err, errProtected) || errors.Is(err, users.ErrDenied) ||
+		errors.Is(err, tree.ErrTooBig) || errors.Is(err, tree.ErrNoSpace)
 }
 
 // isTransient reports whether a proposal that failed may succeed later. What

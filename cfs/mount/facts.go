@@ -34,6 +34,9 @@ func (m *rules) proposeSave(cancel <-chan struct{}, c *command.Command, own orig
 		if len(e.Data) == 0 {
 			return m.proposeWrite(cancel, c, own)
 		}
+		if err := m.checkAllowed(c); err != nil { // before the facts change the content, and are noted
+			return tree.Result{}, err
+		}
 		save := *c // the writer goes on with its own content
 		if save.Expect == 0 && !m.isStaged {
 			save.Expect = e.Version

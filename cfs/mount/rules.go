@@ -28,18 +28,8 @@ type rules struct {
 // change counts as one that the local kernel makes itself if the kernel's own
 // view follows from the answer (see proposals).
 func (m *rules) propose(cancel <-chan struct{}, c *command.Command, own origin.Origin) (tree.Result, error) {
-	if !m.cfg.Proposer.Quorate() {
-		return tree.Result{}, errNoQuorum
-	}
-	if m.cfg.Protect != nil {
-		if reason := m.cfg.Protect(c); reason != "" {
-			err := m.judge().Refuse(c.Path, c.UID, []text.Error{{File: c.Path, Message: reason}})
-			// For EINVAL, rm -f says nothing and mv blames a subdirectory.
-			if c.Op == command.Remove || c.Op == command.Rmdir || c.Op == command.Rename {
-				err = errProtected
-			}
-			return tree.Result{}, err
-		}
+	if err := m.checkAllowed(c); err != nil {
+		return tree.Result{}, err
 	}
 	if err := m.keepFactsOverRename(cancel, c); err != nil {
 		return tree.Result{}, err
@@ -48,4 +38,24 @@ func (m *rules) propose(cancel <-chan struct{}, c *command.Command, own origin.O
 		return m.proposeWithTrash(cancel, c, own, change)
 	}
 	return m.proposeKept(cancel, c, own)
+}
+
+// checkAllowed refuses a command if the node has no quorum, or if the file is protected against it.
+func (m *rules) checkAllowed(c *command.Command) error {
+	if !m.cfg.Proposer.Quorate() {
+		return errNoQuorum
+	}
+	if m.cfg.Protect == nil {
+		return nil
+	}
+	reason := m.cfg.Protect(c)
+	if reason == "" {
+		return nil
+	}
+	err := m.judge().Refuse(c.Path, c.UID, []text.Error{{File: c.Path, Message: reason}})
+	// For EINVAL, rm -f says nothing and mv blames a subdirectory.
+	if c.Op == command.Remove || c.Op == command.Rmdir || c.Op == command.Rename {
+		return errProtected
+	}
+	return err
 }

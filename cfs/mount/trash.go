@@ -169,7 +169,7 @@ func (t *trashing) finish(restored *trash.Entry) {
 // warnIfReplaced reports that a guest's file was renamed over another's, which may be a mistyped VMID.
 func (t *trashing) warnIfReplaced(change guestChange) {
 	if change.saved.VMID != 0 {
-		t.warn(fmt.Sprintf("the file of guest %d has replaced that of guest %d, whose permissions now apply to it; the replaced configuration is in .history",
+		t.warn(fmt.Sprintf("the file of guest %d has replaced that of guest %d; the replaced configuration is in .history",
 			change.leaves.VMID, change.saved.VMID))
 	}
 }

@@ -13,6 +13,8 @@ import (
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/tree"
 )
@@ -31,10 +33,12 @@ func (d protector) protect(c *command.Command) string {
 	case strings.HasPrefix(c.Path, holding.Dir+"/"), strings.HasPrefix(c.To, holding.Dir+"/"):
 		return d.protectHolder(c)
 	case c.Op == command.Write:
-		return cmp.Or(d.protectStray(c.Path), d.protectGuest(c.Path, c.Data), d.protectReplicas(c.Path, c.Data, c.Expect))
+		return cmp.Or(d.protectStray(c.Path), d.protectGuest(c.Path, c.Data), d.protectAccess("", c.Path, c.Data),
+			d.protectReplicas(c.Path, c.Data, c.Expect))
 	case c.Op == command.Rename:
 		if e, ok := d.tree.Lookup(c.Path); ok && !e.Dir && c.Path != corosync.File {
-			return cmp.Or(d.protectStray(c.To), d.protectGuest(c.To, e.Data), d.protectReplicas(c.To, e.Data, 0))
+			return cmp.Or(d.protectStray(c.To), d.protectGuest(c.To, e.Data), d.protectAccess(c.Path, c.To, e.Data),
+				d.protectReplicas(c.To, e.Data, 0))
 		}
 		return d.protectCluster(c.Path)
 	case c.Op == command.Remove, c.Op == command.Rmdir:
@@ -75,6 +79,23 @@ func (d protector) protectGuest(path string, content []byte) string {
 		if !v.IsCDROM() {
 			return "the file would be empty, but the guest has volumes such as " + v.Key + "; remove their lines first, or destroy the guest"
 		}
+	}
+	return ""
+}
+
+// protectAccess refuses to put one guest's file over another's if that changes who can reach the guest.
+// from is the file that is renamed, or "".
+func (d protector) protectAccess(from, path string, content []byte) string {
+	g, isGuest := layout.GuestOf(path)
+	if !isGuest {
+		return ""
+	}
+	e, exists := d.tree.Lookup(path)
+	if !exists {
+		return ""
+	}
+	if err := trash.Of(view.New(d.tree.FS())).CheckReplacement(trash.Arrival{Guest: g, Config: content, From: from}, e.Data); err != nil {
+		return err.Error()
 	}
 	return ""
 }

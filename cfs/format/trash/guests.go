@@ -143,6 +143,9 @@ func (b Bin) match(all []Entry, a Arrival) *Entry {
 	}
 	for _, e := range slices.Backward(all) {
 		old, err := b.View.Read(e.ConfigPath())
+		if other, isOther := b.findOtherGuest(a, old); isOther && other.VMID != e.MovedTo {
+			continue
+		}
 		atOnce := isAtOnce(e, a.By) && e.Reason != Moved
 		r := Rewrite{Kind: e.Kind, VMID: e.VMID, Old: string(old), New: string(a.Config),
 			AtOnce: atOnce, SameProcess: a.By.SameProcess, ByRoot: a.By.Root, Destroyed: e.Reason == Destroyed}

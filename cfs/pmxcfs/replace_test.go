@@ -1,0 +1,63 @@
+package main
+
+import "testing"
+
+// twoTenants adds the containers 200, which alice may use, and 201. Containers have no UUID to tell them apart.
+const twoTenants = `
+	for id in 200 201; do
+		printf 'hostname: ct%s\nnet0: name=eth0,hwaddr=BC:24:11:00:00:%s\nrootfs: data:%s/vm-%s-disk-0.raw\n' $id ${id#2} $id $id > lxc/$id.conf
+	done
+	sed -i s/images/images,rootdir/ storage.cfg
+	echo 'acl:1:/vms/200:alice@pve:PVEVMUser:' >> user.cfg
+	cp lxc/20?.conf $SCRATCH
+`
+
+func runWithTwoTenants(t *testing.T, scripts map[string]string, check string) {
+	for name, script := range scripts {
+		t.Run(name, func(t *testing.T) {
+			n := newNode(t)
+			n.start()
+			n.script(twoTenants + script + "\n" + check)
+		})
+	}
+}
+
+func TestAGuestsFileDoesNotReplaceOneWithOtherAccess(t *testing.T) {
+	const withoutGrant, move = `sed -i '/vms.200/d' user.cfg; `, `; refused 'not permitted' mv lxc/201.conf lxc/200.conf; cmp {lxc,$SCRATCH}/201.conf; test ! -e .trash/201; `
+	runWithTwoTenants(t, map[string]string{
+		"mv":               `true` + move + `grep -q 'their permissions differ' .rejected`,
+		"cp":               `refused 'Invalid argument' cp lxc/201.conf lxc/200.conf`,
+		"mv with a backup": `refused 'not permitted' mv --backup lxc/20{1,0}.conf`,
+		"rsync":            `refused 'Invalid argument' rsync -I lxc/201.conf lxc/200.conf`,
+		"an edited copy":   `sed 's/ct201/other/; s/$/\r/' lxc/201.conf > $SCRATCH/x; refused '' cp $SCRATCH/x lxc/200.conf`,
+		"by another name":  `mv lxc/201.conf aside; refused 'not permitted' mv aside lxc/200.conf`,
+		"from the trash":   `rm lxc/201.conf; refused '' cp .trash/201/*.conf lxc/200.conf`,
+		"in a transaction": `mkdir .tx/a; mv .tx/a/lxc/20{1,0}.conf; refused 'not permitted' commit a; test -e lxc/201.conf`,
+		"without volumes":  `sed -i /rootfs/d {lxc,$SCRATCH}/201.conf` + move,
+		"a shared address": `sed -i s/00:01/00:00/ {lxc,$SCRATCH}/201.conf` + move + `refused '' cp lxc/20{1,0}.conf`,
+		"a pool":           withoutGrant + `echo pool:web::200:: >> user.cfg` + move + `grep -q 'their pools differ' .rejected`,
+		"a denial":         withoutGrant + `echo acl:1:/vms/201:alice@pve:NoAccess: >> user.cfg` + move,
+		"a firewall":       withoutGrant + `cp firewall/{100,201}.fw` + move + `grep -q 'their firewall files differ' .rejected`,
+		"a port forward": withoutGrant + `mkdir -p sdn; printf 'subnet: z-10.0.0.0-24\n\tvnet v\n\tgateway 10.0.0.1\n\tport-forward port=80,guest=200\n' > sdn/subnets.cfg` +
+			move + `grep -q 'their port forwards differ' .rejected`,
+	}, `cmp {lxc,$SCRATCH}/200.conf; test ! -e priv/inventory/200; grep -q 'the file of guest 201 must not replace that of guest 200' .rejected`)
+}
+
+func TestAGuestKeepsItsUsersOverOrdinarySaves(t *testing.T) {
+	runWithTwoTenants(t, map[string]string{
+		"the same access":          `echo acl:0:/vms/201:alice@pve:PVEVMUser: >> user.cfg; mv lxc/20{1,0}.conf`,
+		"a working copy":           `sed s/ct200/new/ lxc/200.conf > lxc/999.conf; mv lxc/{999,200}.conf`,
+		"a restored backup":        `sed s,200/vm-200,999/vm-999, lxc/200.conf > lxc/999.conf; mv lxc/{999,200}.conf`,
+		"another guest's backup":   `sed s,201/vm-201,200/vm-200, lxc/201.conf > lxc/200.conf`,
+		"one more disk":            `echo 'mp0: data:201/vm-201-disk-0.raw,mp=/mnt' >> lxc/200.conf`,
+		"another disk and name":    `sed -i s/200/201/g\;s/ct201/new/ lxc/200.conf`,
+		"renamed, edited and back": `mv lxc/{200,999}.conf; sed -i 's/ct200/new/; s/00:00:00/00:00:09/' lxc/999.conf; mv lxc/{999,200}.conf`,
+	}, `refused '' cmp {lxc,$SCRATCH}/200.conf; grep -q vms/200 user.cfg; same "$(cat .rejected)" ""`)
+}
+
+func TestAGuestsFileInheritsNothingFromARemovedOne(t *testing.T) {
+	runWithTwoTenants(t, map[string]string{
+		"rm and mv":                   `rm lxc/200.conf; mv lxc/20{1,0}.conf`,
+		"mv from another file system": `cp lxc/201.conf $SCRATCH/x; mv $SCRATCH/x lxc/200.conf`,
+	}, `cmp lxc/200.conf $SCRATCH/201.conf; refused '' grep vms/200 user.cfg; cmp .trash/200/*.conf $SCRATCH/200.conf`)
+}
