@@ -9,6 +9,12 @@ import (
 	"etcpve/cfs/format/upid"
 )
 
+// Unfinished returns the tasks of a node with a type and an id that have not ended.
+func Unfinished(tree, node, taskType, id string) ([]File, error) {
+	all, err := Recent(tree, node)
+	return slices.DeleteFunc(all, func(f File) bool { return f.UPID.Type != taskType || f.UPID.ID != id || !f.IsUnfinished() }), err
+}
+
 // AwaitEarlier waits until the node's earlier tasks with the same type and id as the task called
 // name have ended, and so have been cleaned up after.
 func AwaitEarlier(ctx context.Context, tree, name string) error {
@@ -17,10 +23,9 @@ func AwaitEarlier(ctx context.Context, tree, name string) error {
 		return err
 	}
 	for {
-		all, err := Recent(tree, own.Node)
+		all, err := Unfinished(tree, own.Node, own.Type, own.ID)
 		if err != nil || !slices.ContainsFunc(all, func(f File) bool {
-			earlier := cmp.Or(cmp.Compare(f.UPID.StartTime, own.StartTime), cmp.Compare(f.UPID.PStart, own.PStart), cmp.Compare(f.UPID.PID, own.PID)) < 0
-			return earlier && f.UPID.Type == own.Type && f.UPID.ID == own.ID && f.IsUnfinished()
+			return cmp.Or(cmp.Compare(f.UPID.StartTime, own.StartTime), cmp.Compare(f.UPID.PStart, own.PStart), cmp.Compare(f.UPID.PID, own.PID)) < 0
 		}) {
 			return err
 		}
