@@ -47,7 +47,7 @@ func (j transfer) repairMigrate(ctx context.Context) error {
 	case c == nil:
 		return j.stayWithoutFile(ctx)
 	case node == j.Text("target"):
-		return j.repairAfterHandOver(ctx, node)
+		return j.leave(ctx, node)
 	case node != j.Node:
 		return nil
 	case c.Main.Get("lock") != guestkit.LockMigrate:
@@ -56,26 +56,12 @@ func (j transfer) repairMigrate(ctx context.Context) error {
 	return j.stay(ctx)
 }
 
-// repairAfterHandOver completes the migration of a guest that belongs to the target.
-func (j transfer) repairAfterHandOver(ctx context.Context, target string) error {
-	isMigrating, err := j.isMigratingFrom(target)
-	if err != nil {
-		return err
-	}
-	if isMigrating {
-		return j.cleanUpSource(ctx)
-	}
-	return j.leave(ctx, target)
-}
-
-// isMigratingFrom reports whether a node has begun a migration of the guest and not ended it. A repair
-// can run much later than its task, and the guest's lock then belongs to that migration.
+// isMigratingFrom reports whether a node has begun a migration of the guest and not ended it. The
+// guest's lock then belongs to that migration. A migration notes its session before it locks the
+// guest, so the caller has to read the lock first.
 func (j transfer) isMigratingFrom(node string) (bool, error) {
-	all, err := task.Recent(j.Tree, node)
-	return slices.ContainsFunc(all, func(f task.File) bool {
-		hasBegun := f.Request.Params[keySession] != ""
-		return f.UPID.Type == j.sendType && f.UPID.ID == fmt.Sprint(j.VMID) && hasBegun && f.IsUnfinished()
-	}), err
+	all, err := task.Unfinished(j.Tree, node, j.sendType, fmt.Sprint(j.VMID))
+	return slices.ContainsFunc(all, func(f task.File) bool { return f.Request.Params[keySession] != "" }), err
 }
 
 // stayWithoutFile lets a guest go on whose file was removed during its live migration. Only the
@@ -159,21 +145,33 @@ func (j transfer) pairs() map[string]string {
 }
 
 // leave does the steps after the hand-over that the target has not done, and cleans up this node.
-func (j transfer) leave(ctx context.Context, node string) error {
-	if err := j.bringFile(ctx, cmp.Or(j.Text(keyFrom), j.Node), node); err != nil {
+func (j transfer) leave(ctx context.Context, target string) error {
+	if err := j.completeHandOver(ctx, target); err != nil {
 		return err
 	}
-	if c, err := j.on(node).Load(ctx, j.VMID); err == nil {
-		if err := j.handOverCopies(ctx, j.Node, node, c); err != nil {
-			return err
-		}
-		if c.Main.Get("lock") == guestkit.LockMigrate {
-			if err := j.UnlockMigrated(ctx, j.VMID); err != nil {
-				return err
-			}
-		}
-	}
 	return j.cleanUpSource(ctx)
+}
+
+// completeHandOver gives the target the guest's file and copies, and unlocks the guest, unless its
+// next migration has begun.
+func (j transfer) completeHandOver(ctx context.Context, target string) error {
+	_, c, err := j.where(ctx)
+	if err != nil || c == nil {
+		return err
+	}
+	if c.Main.Get("lock") != guestkit.LockMigrate {
+		return j.handOverCopies(ctx, j.Node, target, c)
+	}
+	if isMigrating, err := j.isMigratingFrom(target); isMigrating || err != nil {
+		return err
+	}
+	if err := j.bringFile(ctx, cmp.Or(j.Text(keyFrom), j.Node), target); err != nil {
+		return err
+	}
+	if err := j.handOverCopies(ctx, j.Node, target, c); err != nil {
+		return err
+	}
+	return j.UnlockMigrated(ctx, j.VMID)
 }
 
 // cleanUpSource removes the process and the volumes that a migrated guest has left on this node.
