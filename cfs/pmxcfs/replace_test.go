@@ -25,19 +25,23 @@ func runWithTwoTenants(t *testing.T, scripts map[string]string, check string) {
 func TestAGuestsFileDoesNotReplaceOneWithOtherAccess(t *testing.T) {
 	const withoutGrant, move = `sed -i '/vms.200/d' user.cfg; `, `; refused 'not permitted' mv lxc/201.conf lxc/200.conf; cmp {lxc,$SCRATCH}/201.conf; test ! -e .trash/201; `
 	runWithTwoTenants(t, map[string]string{
-		"mv":               `true` + move + `grep -q 'their permissions differ' .rejected`,
-		"cp":               `refused 'Invalid argument' cp lxc/201.conf lxc/200.conf`,
-		"mv with a backup": `refused 'not permitted' mv --backup lxc/20{1,0}.conf`,
-		"rsync":            `refused 'Invalid argument' rsync -I lxc/201.conf lxc/200.conf`,
-		"an edited copy":   `sed 's/ct201/other/; s/$/\r/' lxc/201.conf > $SCRATCH/x; refused '' cp $SCRATCH/x lxc/200.conf`,
-		"by another name":  `mv lxc/201.conf aside; refused 'not permitted' mv aside lxc/200.conf`,
-		"from the trash":   `rm lxc/201.conf; refused '' cp .trash/201/*.conf lxc/200.conf`,
-		"in a transaction": `mkdir .tx/a; mv .tx/a/lxc/20{1,0}.conf; refused 'not permitted' commit a; test -e lxc/201.conf`,
-		"without volumes":  `sed -i /rootfs/d {lxc,$SCRATCH}/201.conf` + move,
-		"a shared address": `sed -i s/00:01/00:00/ {lxc,$SCRATCH}/201.conf` + move + `refused '' cp lxc/20{1,0}.conf`,
-		"a pool":           withoutGrant + `echo pool:web::200:: >> user.cfg` + move + `grep -q 'their pools differ' .rejected`,
-		"a denial":         withoutGrant + `echo acl:1:/vms/201:alice@pve:NoAccess: >> user.cfg` + move,
-		"a firewall":       withoutGrant + `cp firewall/{100,201}.fw` + move + `grep -q 'their firewall files differ' .rejected`,
+		"mv":                      `true` + move + `grep -q 'their permissions differ' .rejected`,
+		"cp":                      `refused 'Invalid argument' cp lxc/201.conf lxc/200.conf`,
+		"mv with a backup":        `refused 'not permitted' mv --backup lxc/20{1,0}.conf`,
+		"rsync":                   `refused 'Invalid argument' rsync -I lxc/201.conf lxc/200.conf`,
+		"an edited copy":          `sed 's/ct201/other/; s/$/\r/' lxc/201.conf > $SCRATCH/x; refused '' cp $SCRATCH/x lxc/200.conf`,
+		"by another name":         `mv lxc/201.conf aside; refused 'not permitted' mv aside lxc/200.conf`,
+		"from the trash":          `rm lxc/201.conf; refused '' cp .trash/201/*.conf lxc/200.conf`,
+		"in a transaction":        `mkdir .tx/a; mv .tx/a/lxc/20{1,0}.conf; refused 'not permitted' commit a; test -e lxc/201.conf`,
+		"without volumes":         `sed -i /rootfs/d {lxc,$SCRATCH}/201.conf` + move,
+		"a shared address":        `sed -i s/00:01/00:00/ {lxc,$SCRATCH}/201.conf` + move + `refused '' cp lxc/20{1,0}.conf`,
+		"a directory as its root": `sed -i 's,^rootfs.*,rootfs: /srv/201,' lxc/201.conf; mkdir .tx/a; mv .tx/a/lxc/20{1,0}.conf; refused 'not permitted' commit a`,
+		"a namesake with users":   `sed -i '/^net0/d; s/ct201/ct200/' {lxc,$SCRATCH}/201.conf; echo pool:web::201:: >> user.cfg` + move,
+		"rights under an earlier VMID": withoutGrant + `rm lxc/201.conf; echo 'hostname: third' > lxc/300.conf; echo pool:web::300:: >> user.cfg
+			mv lxc/{300,201}.conf; refused 'not permitted' mv lxc/20{1,0}.conf`,
+		"a pool":     withoutGrant + `echo pool:web::200:: >> user.cfg` + move + `grep -q 'their pools differ' .rejected`,
+		"a denial":   withoutGrant + `echo acl:1:/vms/201:alice@pve:NoAccess: >> user.cfg` + move,
+		"a firewall": withoutGrant + `cp firewall/{100,201}.fw` + move + `grep -q 'their firewall files differ' .rejected`,
 		"a port forward": withoutGrant + `mkdir -p sdn; printf 'subnet: z-10.0.0.0-24\n\tvnet v\n\tgateway 10.0.0.1\n\tport-forward port=80,guest=200\n' > sdn/subnets.cfg` +
 			move + `grep -q 'their port forwards differ' .rejected`,
 	}, `cmp {lxc,$SCRATCH}/200.conf; test ! -e priv/inventory/200; grep -q 'the file of guest 201 must not replace that of guest 200' .rejected`)
@@ -45,13 +49,16 @@ func TestAGuestsFileDoesNotReplaceOneWithOtherAccess(t *testing.T) {
 
 func TestAGuestKeepsItsUsersOverOrdinarySaves(t *testing.T) {
 	runWithTwoTenants(t, map[string]string{
-		"the same access":          `echo acl:0:/vms/201:alice@pve:PVEVMUser: >> user.cfg; mv lxc/20{1,0}.conf`,
-		"a working copy":           `sed s/ct200/new/ lxc/200.conf > lxc/999.conf; mv lxc/{999,200}.conf`,
-		"a restored backup":        `sed s,200/vm-200,999/vm-999, lxc/200.conf > lxc/999.conf; mv lxc/{999,200}.conf`,
-		"another guest's backup":   `sed s,201/vm-201,200/vm-200, lxc/201.conf > lxc/200.conf`,
-		"one more disk":            `echo 'mp0: data:201/vm-201-disk-0.raw,mp=/mnt' >> lxc/200.conf`,
-		"another disk and name":    `sed -i s/200/201/g\;s/ct201/new/ lxc/200.conf`,
-		"renamed, edited and back": `mv lxc/{200,999}.conf; sed -i 's/ct200/new/; s/00:00:00/00:00:09/' lxc/999.conf; mv lxc/{999,200}.conf`,
+		"the same access":                 `echo acl:0:/vms/201:alice@pve:PVEVMUser: >> user.cfg; mv lxc/20{1,0}.conf`,
+		"a working copy":                  `sed s/ct200/new/ lxc/200.conf > lxc/999.conf; mv lxc/{999,200}.conf`,
+		"a restored backup":               `sed s,200/vm-200,999/vm-999, lxc/200.conf > lxc/999.conf; mv lxc/{999,200}.conf`,
+		"another guest's backup":          `sed s,201/vm-201,200/vm-200, lxc/201.conf > lxc/200.conf`,
+		"a backup without a network":      `sed '/^net0/d; s,200/vm-200,999/vm-999,' lxc/200.conf > lxc/999.conf; mv lxc/{999,200}.conf`,
+		"a backup's disk, and a new name": `sed s/200/999/g lxc/200.conf > lxc/999.conf; sed -i 's/ct200/new/; s/200/999/g' lxc/200.conf`,
+		"a backup with a bind mount":      `echo mp0: /srv,mp=/srv >> lxc/201.conf; sed s,201/vm-201-disk-0,200/vm-200-disk-1, lxc/201.conf > lxc/200.conf`,
+		"one more disk":                   `echo 'mp0: data:201/vm-201-disk-0.raw,mp=/mnt' >> lxc/200.conf`,
+		"another disk and name":           `sed -i s/200/201/g\;s/ct201/new/ lxc/200.conf`,
+		"renamed, edited and back":        `mv lxc/{200,999}.conf; sed -i 's/ct200/new/; s/00:00:00/00:00:09/' lxc/999.conf; mv lxc/{999,200}.conf`,
 	}, `refused '' cmp {lxc,$SCRATCH}/200.conf; grep -q vms/200 user.cfg; same "$(cat .rejected)" ""`)
 }
 
@@ -60,4 +67,14 @@ func TestAGuestsFileInheritsNothingFromARemovedOne(t *testing.T) {
 		"rm and mv":                   `rm lxc/200.conf; mv lxc/20{1,0}.conf`,
 		"mv from another file system": `cp lxc/201.conf $SCRATCH/x; mv $SCRATCH/x lxc/200.conf`,
 	}, `cmp lxc/200.conf $SCRATCH/201.conf; refused '' grep vms/200 user.cfg; cmp .trash/200/*.conf $SCRATCH/200.conf`)
+}
+
+func TestAnEarlierGuestsFileDoesNotReplaceThePresentOne(t *testing.T) {
+	const next = `printf 'hostname: next\nrootfs: data:200/vm-200-disk-1.raw\n' > lxc/200.conf; `
+	runWithTwoTenants(t, map[string]string{
+		"from the trash":            `rm lxc/200.conf; ` + next + `refused 'not permitted' mv .trash/200/*.conf lxc/200.conf; grep -q 'an earlier guest 200' .rejected`,
+		"with the same access":      `rm lxc/200.conf; ` + next + `echo 'acl:1:/vms/200:alice@pve:PVEVMUser:' >> user.cfg`,
+		"after a rename":            `mv lxc/{200,300}.conf; ` + next + `refused '' cp lxc/{300,200}.conf; mv lxc/200.conf lxc/400.conf; mv lxc/{300,200}.conf; rm lxc/200.conf; ` + next,
+		"after a slip with install": `install -m 640 lxc/20{1,0}.conf`,
+	}, `refused 'Invalid argument' cp $SCRATCH/200.conf lxc/; rm lxc/200.conf; cp $SCRATCH/200.conf lxc/; grep -q vms/200:alice user.cfg`)
 }

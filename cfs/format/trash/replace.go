@@ -1,12 +1,14 @@
 package trash
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 
 	"etcpve/cfs/format/guest"
-	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
 )
 
@@ -18,12 +20,13 @@ func (b Bin) CheckReplacement(a Arrival, current []byte) error {
 	if !found {
 		return nil
 	}
-	ofOther, err := b.accessOf(other)
-	if err != nil {
-		return err
+	if other.VMID == a.VMID {
+		return fmt.Errorf("this is the file of an earlier guest %d, which is in the trash as %s; "+
+			"to restore it, first remove or rename the file of the present guest in a change of its own", a.VMID, other.Name)
 	}
-	ofReplaced, err := b.accessOf(Entry{Guest: a.Guest})
-	if err != nil {
+	ofOther, e1 := b.accessOf(other)
+	ofReplaced, e2 := b.accessOf(existingGuest(a.Guest))
+	if err := errors.Join(e1, e2); err != nil {
 		return err
 	}
 	if difference := ofOther.differenceFrom(ofReplaced); difference != "" {
@@ -33,135 +36,144 @@ func (b Bin) CheckReplacement(a Arrival, current []byte) error {
 	return nil
 }
 
-// findOtherGuest returns the guest whose file an arrival is, unless that is the guest with the
-// content current or a copy of it. The entry has no name if that guest is not in the trash.
-func (b Bin) findOtherGuest(a Arrival, current []byte) (other Entry, found bool) {
-	from, isRenamed := layout.GuestOf(a.From)
-	if !isRenamed && !addsVolumeOfOthers(a, current) {
-		return other, false
+// A knownGuest is a guest in the trash or an existing one, whose entry has only the field Guest.
+type knownGuest struct{ Entry }
+
+func existingGuest(g layout.Guest) knownGuest { return knownGuest{Entry{Guest: g}} }
+
+func (g knownGuest) isDeleted() bool { return g.Name != "" }
+
+func (g knownGuest) configPath() string {
+	if g.isDeleted() {
+		return g.ConfigPath()
 	}
-	was, _ := guest.Parse(a.Kind, a.VMID, string(current)) // the syntax is checked elsewhere
-	is, _ := guest.Parse(a.Kind, a.VMID, string(a.Config))
-	had := volumesOf(was)
-	added := slices.DeleteFunc(volumesOf(is), func(volume string) bool { return !isOfOthers(volume, a.VMID) || slices.Contains(had, volume) })
-	switch {
-	case isPlaceholder(was), from.VMID == a.VMID, isVersionOf(is, was, len(added) > 0):
-		return other, false
-	case isRenamed:
-		return Entry{Guest: from}, true
-	}
-	for _, volume := range added {
-		for _, owner := range b.ownersOf(volume) {
-			path := owner.Path()
-			if owner.Name != "" {
-				path = owner.ConfigPath()
+	return g.Path()
+}
+
+// knownGuests yields the existing guests, and then those in the trash. It skips what it cannot
+// read, because another guest's damaged entry must not prevent a save.
+func (b Bin) knownGuests() iter.Seq[knownGuest] {
+	return func(yield func(knownGuest) bool) {
+		guests, _ := b.View.Guests()
+		for _, g := range guests {
+			if !yield(existingGuest(g)) {
+				return
 			}
-			text, _ := b.View.Text(path) // a guest without a file cannot be recognised
-			c, _ := guest.Parse(owner.Kind, owner.VMID, text)
-			if text == string(a.Config) || Compare(c, is) >= SameName && Compare(c, is) >= Compare(was, is) {
-				return owner, true
+		}
+		vmids, _ := b.VMIDs()
+		for _, vmid := range vmids {
+			entries, _ := b.Entries(vmid)
+			for _, e := range slices.Backward(entries) {
+				if !yield(knownGuest{e}) {
+					return
+				}
 			}
 		}
 	}
-	return other, false
 }
 
-func isOfOthers(volume string, vmid uint32) bool {
-	owner := OwnerOf(volume)
-	return owner != 0 && owner != vmid
+// A replacement is an arrival over the file of a guest.
+type replacement struct {
+	Arrival
+	was, is  *guest.Config
+	likeness Likeness
+	added    []string // the existing volumes, devices and directories that only the new file names
 }
 
-// addsVolumeOfOthers reports whether an arrival may add a volume that is named after another VMID.
-// It spares most saves the parsing.
-func addsVolumeOfOthers(a Arrival, current []byte) bool {
-	isSeparator := func(r rune) bool { return r == ',' || r <= ' ' }
-	old := string(current)
-	for word := range strings.FieldsFuncSeq(string(a.Config), isSeparator) {
-		if strings.ContainsAny(word, "/-") && strings.Contains(word, ":") && isOfOthers(word, a.VMID) && !strings.Contains(old, word) {
+// findOtherGuest returns the guest whose file an arrival is, unless that is the guest with the
+// content current or a copy of it.
+func (b Bin) findOtherGuest(a Arrival, current []byte) (other knownGuest, found bool) {
+	if a.From == "" && !addsVolumeLine(a, current) {
+		return other, false
+	}
+	r := newReplacement(a, current)
+	if isPlaceholder(r.was) || r.isOwnFile() {
+		return other, false
+	}
+	if other, found = b.findSource(r); found && r.likeness == SameName && !other.isDeleted() {
+		// A guest with the same name and no users of its own is taken for a restored backup.
+		has, err := b.accessOf(other)
+		found = err != nil || len(has.permissions)+len(has.pools) > 0
+	}
+	return other, found
+}
+
+// addsVolumeLine spares most saves the parsing.
+func addsVolumeLine(a Arrival, current []byte) bool {
+	settings, _, _ := bytes.Cut(a.Config, []byte("\n["))
+	for line := range bytes.Lines(bytes.TrimPrefix(settings, []byte("\ufeff"))) {
+		key, _, _ := bytes.Cut(line, []byte(":"))
+		if guest.IsVolume(a.Kind, string(bytes.TrimSpace(key))) && !bytes.Contains(current, line) {
 			return true
 		}
 	}
 	return false
 }
 
-// isVersionOf reports whether a configuration is an edited copy or a restored backup of a guest. A guest
-// that began as a copy of the file may still have the UUID, so with other volumes the name has to match too.
-func isVersionOf(is, was *guest.Config, hasOtherVolumes bool) bool {
-	likeness := Compare(was, is)
-	if likeness != Unrelated && overlap(OwnVolumes(was), OwnVolumes(is)) {
+func newReplacement(a Arrival, current []byte) replacement {
+	r := replacement{Arrival: a}
+	r.was, _ = guest.Parse(a.Kind, a.VMID, string(current)) // the syntax is checked elsewhere
+	r.is, _ = guest.Parse(a.Kind, a.VMID, string(a.Config))
+	r.likeness = Compare(r.was, r.is)
+	had := volumesOf(r.was)
+	for _, v := range guest.Volumes(a.Kind, r.is.Main) {
+		if _, _, isRequest := guest.NewVolume(v.Volume); !isRequest && !v.IsCDROM() && !slices.Contains(had, v.Volume) {
+			r.added = append(r.added, v.Volume)
+		}
+	}
+	return r
+}
+
+// isOwnFile reports whether the new file is an edited copy or a restored backup of the guest. A guest that
+// began as a copy of the file may still have the UUID, so with other volumes the name has to match too.
+func (r replacement) isOwnFile() bool {
+	if r.likeness != Unrelated && overlap(OwnVolumes(r.was), OwnVolumes(r.is)) {
 		return true
 	}
-	if hasOtherVolumes {
-		return likeness == SameAddress && NameOf(was.Main) == NameOf(is.Main)
+	if len(r.added) > 0 {
+		return r.likeness == SameAddress && NameOf(r.was.Main) == NameOf(r.is.Main)
 	}
-	return likeness >= SameName
+	return r.likeness >= SameName
 }
 
-// ownersOf returns the guests that a volume may belong to: the one with the VMID in its name, and
-// those in the trash, newest first. A guest that was renamed counts under its present VMID.
-func (b Bin) ownersOf(volume string) (all []Entry) {
-	if g, exists, _ := b.View.Locate(OwnerOf(volume)); exists {
-		all = append(all, Entry{Guest: g})
+// findSource returns the guest whose file is renamed or was copied.
+func (b Bin) findSource(r replacement) (source knownGuest, found bool) {
+	if from, isGuest := layout.GuestOf(r.From); isGuest {
+		return existingGuest(from), from.VMID != r.VMID
 	}
-	deleted, _ := b.Holding(volume, "") // another guest's damaged entry must not prevent a save
-	for _, e := range slices.Backward(deleted) {
-		if g, exists, _ := b.View.Locate(e.MovedTo); exists {
-			all = append(all, Entry{Guest: g})
+	if len(r.added) == 0 && r.From == "" {
+		return source, false
+	}
+	for g := range b.knownGuests() {
+		if g.MovedTo == r.VMID || g.configPath() == r.Path() { // it is the guest that is replaced
+			continue
 		}
-		all = append(all, e)
-	}
-	return all
-}
-
-// access is what decides who can reach a guest. The lists are sorted.
-type access struct {
-	permissions, pools, forwards []string
-	firewall                     string
-}
-
-// accessOf returns what a guest in the trash had, or for an entry without a name what its VMID has.
-func (b Bin) accessOf(e Entry) (a access, err error) {
-	memberships, firewall := e.Memberships, e.FirewallPath()
-	if e.Name == "" {
-		firewall = layout.FirewallPath(e.VMID)
-		if memberships, err = membershipsOf(b.View, e.VMID); err != nil {
-			return a, err
+		if text, _ := b.View.Text(g.configPath()); g.configPath() == r.From || r.isCopyOf(g.Guest, text) {
+			return g, true
 		}
 	}
-	for _, m := range memberships {
-		switch {
-		case m.Key == forwardKey:
-			a.forwards = withSorted(a.forwards, m.Owner+" "+m.Text)
-		case m.File == user.File && m.Key == poolKey:
-			a.pools = withSorted(a.pools, m.Owner)
-		case m.File == user.File:
-			a.permissions = withSorted(a.permissions, m.Owner+" "+m.Value)
-		}
-	}
-	a.firewall, err = b.View.Text(firewall)
-	return a, err
+	return source, false
 }
 
-func withSorted(list []string, item string) []string {
-	if i, found := slices.BinarySearch(list, item); !found {
-		return slices.Insert(list, i, item)
+// isCopyOf reports whether the new file adds a disk of a guest, and is more like that guest than like the replaced one.
+func (r replacement) isCopyOf(g layout.Guest, text string) bool {
+	if !slices.ContainsFunc(r.added, func(volume string) bool { return strings.Contains(text, volume) }) {
+		return false
 	}
-	return list
-}
-
-// differenceFrom names the first thing that differs, or returns "".
-func (a access) differenceFrom(other access) string {
-	switch {
-	case !slices.Equal(a.permissions, other.permissions):
-		return "permissions"
-	case !slices.Equal(a.pools, other.pools):
-		return "pools"
-	case !slices.Equal(a.forwards, other.forwards):
-		return "port forwards"
-	case !slices.Equal(wordsOf(a.firewall), wordsOf(other.firewall)):
-		return "firewall files"
+	c, _ := guest.Parse(g.Kind, g.VMID, text)
+	named := volumesOf(c)
+	hasNewVolume := slices.ContainsFunc(OwnVolumes(r.is), func(volume string) bool { return !slices.Contains(named, volume) })
+	if hasNewVolume || !overlap(r.added, named) { // as after the restore of that guest's backup
+		return false
 	}
-	return ""
+	switch likeness := Compare(c, r.is); {
+	case text == string(r.Config):
+		return true
+	case likeness < SameName:
+		return false
+	case likeness == r.likeness:
+		return NameOf(c.Main) == NameOf(r.is.Main)
+	default:
+		return likeness > r.likeness
+	}
 }
-
-func wordsOf(text string) []string { return strings.Fields(strings.TrimPrefix(text, "\ufeff")) }
