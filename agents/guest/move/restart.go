@@ -39,14 +39,17 @@ func (m *Move) awaitStart(ctx context.Context) {
 	})
 }
 
-// awaitRunning waits until the target reports that the guest runs, or until giveUp returns true for
-// its report. After startWait it warns, with the errors of the last report.
+// awaitRunning waits until the target reports that the guest runs, its next migration has begun, or giveUp
+// returns true for its report. After startWait it warns, with the errors of the last report.
 func (m *Move) awaitRunning(ctx context.Context, giveUp func(reconcile.Document) bool) {
 	ctx, cancel := context.WithTimeout(ctx, startWait)
 	defer cancel()
 	for {
 		report := m.on(m.Target).Said(m.VMID)
 		if report.Value("guest") == "running" || giveUp(report) {
+			return
+		}
+		if isMigrating, _ := m.isMigratingFrom(m.Target); isMigrating { // which may wait for this task
 			return
 		}
 		if wait.Sleep(ctx, lookPoll) != nil {

@@ -1,6 +1,7 @@
 package move
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,8 @@ const (
 	askWait    = 30 * time.Second
 	settlePoll = 200 * time.Millisecond
 	leaveWait  = 20 * time.Second // for what the other node decides, when the agent ends
+
+	earlierWait = addressWait / 2 // so that the source learns the reason
 )
 
 // A session is one guest that is on its way to this node.
@@ -53,6 +56,9 @@ type session struct {
 
 // take lets a guest come that another node sends.
 func (j transfer) take(ctx context.Context) error {
+	if err := j.awaitEarlierMigration(ctx); err != nil {
+		return err
+	}
 	s, err := j.session(ctx)
 	if err != nil {
 		return err
@@ -88,6 +94,21 @@ func (j transfer) take(ctx context.Context) error {
 		err = errAborted
 	}
 	return err
+}
+
+// awaitEarlierMigration waits for the end of the task that sent the guest away from this node. Its cleanup
+// goes by VMID and volume names, so it would take the process and the volumes of the returning guest.
+func (j transfer) awaitEarlierMigration(ctx context.Context) error {
+	limited, cancel := context.WithTimeout(ctx, earlierWait)
+	defer cancel()
+	for {
+		if isMigrating, err := j.isMigratingFrom(j.Node); !isMigrating || err != nil {
+			return err
+		}
+		if wait.Sleep(limited, settlePoll) != nil {
+			return cmp.Or(ctx.Err(), fmt.Errorf("an earlier migration of %s away from this node has not ended; wait for that task, or stop it", j.name()))
+		}
+	}
 }
 
 // session checks whether the guest can come.

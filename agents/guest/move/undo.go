@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -49,11 +50,22 @@ func (j transfer) repairMigrate(ctx context.Context) error {
 	case node == j.Text("target"):
 		return j.leave(ctx, node)
 	case node != j.Node:
+		j.warnOfKeptVolumes(ctx, node)
 		return nil
 	case c.Main.Get("lock") != guestkit.LockMigrate:
 		return nil
 	}
 	return j.stay(ctx)
+}
+
+// warnOfKeptVolumes lists what this node still has of a guest that is on a third node now. The volumes
+// are not freed, because nothing proves that the guest got there with their data.
+func (j transfer) warnOfKeptVolumes(ctx context.Context, node string) {
+	for _, volume := range slices.Sorted(maps.Keys(j.pairs())) {
+		if isGone, _ := j.IsGone(ctx, volume); !isGone {
+			j.Log.Warnf("%s is on node '%s' now; its volume '%s' is kept on node '%s'", j.name(), node, volume, j.Node)
+		}
+	}
 }
 
 // isMigratingFrom reports whether a node has begun a migration of the guest and not ended it. The

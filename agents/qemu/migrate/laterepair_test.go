@@ -1,11 +1,16 @@
 package migrate
 
 import (
+	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"etcpve/agents/kit/task"
 	"etcpve/agents/qemu/verbs"
@@ -72,4 +77,55 @@ func TestALateRepairOnTheTargetLeavesTheNextMigrationLocked(t *testing.T) {
 		return err == nil && strings.Contains(f.Status, "its agent ended")
 	})
 	c.checkLockLastsAsLongAsMigration()
+}
+
+func TestANodeReceivesAVMOnlyAfterItsOwnMigrationHasEnded(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.vm()
+	c.do(1, verbs.Start)
+	c.do(1, Migrate, "target", "n2", "online", "1")
+
+	// This process stands for that of the first migration, which is stalled before its cleanup.
+	stalled := exec.Command("sleep", "infinity")
+	c.must(stalled.Start())
+	kill := sync.OnceFunc(func() { stalled.Process.Kill(); stalled.Wait() })
+	defer kill()
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", stalled.Process.Pid))
+	c.must(err)
+	started, err := strconv.Atoi(strings.Fields(string(stat))[21])
+	c.must(err)
+	name := fmt.Sprintf("UPID:n1:%08X:%08X:%08X:%s:100:root@pam:", stalled.Process.Pid, started, time.Now().Unix(), Migrate)
+	c.write(1, filepath.Join(task.Dir("n1"), name), requestOf(Migrate, []string{"target", "n2", "session", "first", "ran", "1"}).String())
+
+	if _, err := c.task(2, Migrate, "target", "n1", "online", "1"); err == nil || !strings.Contains(err.Error(), "earlier migration") {
+		c.Fatalf("the migration back ended with %v, want an error about the earlier migration", err)
+	}
+	c.here(2)
+	kill()
+	c.do(2, Migrate, "target", "n1", "online", "1")
+	if f, err := task.Named(c.tree(1), "n1", name); err != nil || f.IsUnfinished() {
+		c.Errorf("the VM is back before the repair of its first migration: %+v, %v", f, err)
+	}
+	c.here(1)
+	c.status(1, "running")
+}
+
+func TestALateRepairReportsTheVolumesOfAVMOnAThirdNode(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	volume := c.volume("local", "raw", "one")
+	c.must(os.MkdirAll(filepath.Join(c.dir, "nodes/n3/qemu-server"), 0o755))
+	c.write(1, "nodes/n3/qemu-server/100.conf", idle+"scsi0: "+volume+"\n")
+	const killed = "UPID:n1:003FFFFF:00000001:00000001:" + Migrate + ":100:root@pam:"
+	c.write(1, filepath.Join(task.Dir("n1"), killed), requestOf(Migrate, []string{"target", "n2", "session", "first", "moved", volume + " " + volume}).String())
+	c.awaitEnd(1, Migrate)
+	f, err := task.Named(c.tree(1), "n1", killed)
+	c.must(err)
+	got, err := task.ReadLog(filepath.Join(c.place(1).RunDir, "tasks"), f.UPID)
+	c.must(err)
+	if want := "'"+volume+"' is kept on node 'n1'"; !strings.Contains(got, want) {
+		c.Errorf("the log is\n%s\nwant %q", got, want)
+	}
+	c.holds(1, volume, "one")
 }
