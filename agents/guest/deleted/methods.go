@@ -20,6 +20,7 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/trash"
+	"etcpve/cfs/layout/treefile"
 )
 
 // A Domain is the trash as it is asked about on one node.
@@ -108,14 +109,11 @@ func (d Domain) restore(ctx context.Context, c *method.Call) error {
 	if kept, _ := bin.View.Exists(e.ConfigPath()); !kept {
 		return fmt.Errorf("trash entry %s no longer has a configuration: restore it from .history or from a backup", e.ID())
 	}
-	err = unix.Renameat2(unix.AT_FDCWD, filepath.Join(tree, e.ConfigPath()), unix.AT_FDCWD, filepath.Join(tree, e.Path()), unix.RENAME_NOREPLACE)
-	switch {
-	case errors.Is(err, unix.EEXIST):
+	err = treefile.RenameExclusive(filepath.Join(tree, e.ConfigPath()), filepath.Join(tree, e.Path()))
+	if errors.Is(err, unix.EEXIST) {
 		return fmt.Errorf("the VMID %d is now used by another guest: renumber or destroy that guest first", e.VMID)
-	case err != nil:
-		return fmt.Errorf("move %s to %s: %w", e.ConfigPath(), e.Path(), err)
 	}
-	return nil
+	return err
 }
 
 func (d Domain) restoreVolumes(ctx context.Context, bin trash.Bin, e trash.Entry, c *method.Call) error {

@@ -11,8 +11,6 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/replica"
@@ -21,6 +19,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/trash"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treefile"
 )
 
 // renumberLock is a lock that all releases know, and that no start ignores.
@@ -49,9 +48,9 @@ func (j Work) Renumber(ctx context.Context) error {
 	}
 	if to.VMID != j.VMID {
 		j.Log.Printf("renaming %s to %s", j.Path(j.VMID), j.Path(to.VMID))
-		err := unix.Renameat2(unix.AT_FDCWD, filepath.Join(j.Tree, j.Path(j.VMID)), unix.AT_FDCWD, filepath.Join(j.Tree, j.Path(to.VMID)), unix.RENAME_NOREPLACE)
+		err := treefile.RenameExclusive(filepath.Join(j.Tree, j.Path(j.VMID)), filepath.Join(j.Tree, j.Path(to.VMID)))
 		if err != nil {
-			return errors.Join(fmt.Errorf("rename %s: %w", j.Path(j.VMID), err), j.RepairRenumber(context.WithoutCancel(ctx)))
+			return errors.Join(err, j.RepairRenumber(context.WithoutCancel(ctx)))
 		}
 	}
 	return to.completeRenumber(context.WithoutCancel(ctx))

@@ -406,7 +406,7 @@ func (a *Agent) claim(f File, from string) error {
 		if refusal := a.usage.admit(name, a.Node, f); refusal != "" {
 			return a.end(f, refusal)
 		}
-		err := unix.Renameat2(unix.AT_FDCWD, a.path(from), unix.AT_FDCWD, a.path(name), unix.RENAME_NOREPLACE)
+		err := treefile.RenameExclusive(a.path(from), a.path(name))
 		if err != nil {
 			a.usage.update(name, File{})
 		}

@@ -35,7 +35,7 @@ func Explain(err error) error {
 // explain is Explain for a change of a known file.
 func explain(path string, err error) error {
 	invalid := errors.Is(err, syscall.EINVAL)
-	if !invalid && !errors.Is(err, syscall.EACCES) {
+	if !invalid && !errors.Is(err, syscall.EACCES) && !errors.Is(err, syscall.EINPROGRESS) {
 		return err
 	}
 	tree, ok := treefile.RootOf(path)
@@ -45,6 +45,8 @@ func explain(path string, err error) error {
 		if reason := lastRefusal(tree, strings.TrimPrefix(path, tree+"/")); reason != "" {
 			return &explained{reason, err}
 		}
+	case errors.Is(err, syscall.EINPROGRESS):
+		return &explained{"the cluster has not confirmed the change - no quorum? It may still be applied; check " + path, err}
 	case treefile.IsDueToQuorum(tree, err):
 		return &explained{"cluster not ready - no quorum?", err}
 	}

@@ -23,9 +23,10 @@ func TestARefusedSaveHasItsReason(t *testing.T) {
 	}
 	path := filepath.Join(tree, "ha/a.cfg")
 	for errno, want := range map[syscall.Errno]string{
-		syscall.EINVAL: "ha/a.cfg:2:1: new: wrong",
-		syscall.EACCES: "cluster not ready - no quorum?",
-		syscall.ENOSPC: "rename draft " + path + ": no space left on device",
+		syscall.EINVAL:      "ha/a.cfg:2:1: new: wrong",
+		syscall.EACCES:      "cluster not ready - no quorum?",
+		syscall.EINPROGRESS: "the cluster has not confirmed the change - no quorum? It may still be applied; check " + path,
+		syscall.ENOSPC:      "rename draft " + path + ": no space left on device",
 	} {
 		if err := Explain(&os.LinkError{Op: "rename", Old: "draft", New: path, Err: errno}); err.Error() != want || !errors.Is(err, errno) {
 			t.Errorf("%s: %v, want %s", errno, err, want)

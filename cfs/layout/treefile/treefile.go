@@ -10,6 +10,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"golang.org/x/sys/unix"
 )
 
 // ReadFile is os.ReadFile.
@@ -85,4 +87,12 @@ func (d dirFS) Stat(name string) (fs.FileInfo, error) { return getIn(d, name, fs
 
 func getIn[T any](d dirFS, name string, read func(fs.FS, string) (T, error)) (T, error) {
 	return get(d.root, func(string) (T, error) { return read(d.files, name) })
+}
+
+// RenameExclusive renames a file unless the new name exists. Its error names the call and the files, as that of os.Rename does.
+func RenameExclusive(from, to string) error {
+	if err := unix.Renameat2(unix.AT_FDCWD, from, unix.AT_FDCWD, to, unix.RENAME_NOREPLACE); err != nil {
+		return &os.LinkError{Op: "rename", Old: from, New: to, Err: err}
+	}
+	return nil
 }
