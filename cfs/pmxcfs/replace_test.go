@@ -39,9 +39,12 @@ func TestAGuestsFileDoesNotReplaceOneWithOtherAccess(t *testing.T) {
 		"a namesake with users":   `sed -i '/^net0/d; s/ct201/ct200/' {lxc,$SCRATCH}/201.conf; echo pool:web::201:: >> user.cfg` + move,
 		"rights under an earlier VMID": withoutGrant + `rm lxc/201.conf; echo 'hostname: third' > lxc/300.conf; echo pool:web::300:: >> user.cfg
 			mv lxc/{300,201}.conf; refused 'not permitted' mv lxc/20{1,0}.conf`,
-		"a pool":     withoutGrant + `echo pool:web::200:: >> user.cfg` + move + `grep -q 'their pools differ' .rejected`,
-		"a denial":   withoutGrant + `echo acl:1:/vms/201:alice@pve:NoAccess: >> user.cfg` + move,
-		"a firewall": withoutGrant + `cp firewall/{100,201}.fw` + move + `grep -q 'their firewall files differ' .rejected`,
+		"a restored backup with users": `sed s,200/vm-200,201/vm-201, lxc/200.conf | tee $SCRATCH/201.conf > lxc/201.conf; echo pool:web::201:: >> user.cfg` + move,
+		"a rescue container":           `sed -i 's|^net0.*|mp0: data:200/vm-200-disk-0.raw,mp=/mnt|' {lxc,$SCRATCH}/201.conf` + move + `refused '' cp lxc/20{1,0}.conf`,
+		"known only by its disk":       `sed '/^net0/d; s/ct201/shop/' lxc/201.conf > $SCRATCH/x; refused '' cp $SCRATCH/x lxc/200.conf`,
+		"a pool":                       withoutGrant + `echo pool:web::200:: >> user.cfg` + move + `grep -q 'their pools differ' .rejected`,
+		"a denial":                     withoutGrant + `echo acl:1:/vms/201:alice@pve:NoAccess: >> user.cfg` + move,
+		"a firewall":                   withoutGrant + `cp firewall/{100,201}.fw` + move + `grep -q 'their firewall files differ' .rejected`,
 		"a port forward": withoutGrant + `mkdir -p sdn; printf 'subnet: z-10.0.0.0-24\n\tvnet v\n\tgateway 10.0.0.1\n\tport-forward port=80,guest=200\n' > sdn/subnets.cfg` +
 			move + `grep -q 'their port forwards differ' .rejected`,
 	}, `cmp {lxc,$SCRATCH}/200.conf; test ! -e priv/inventory/200; grep -q 'the file of guest 201 must not replace that of guest 200' .rejected`)
@@ -56,9 +59,15 @@ func TestAGuestKeepsItsUsersOverOrdinarySaves(t *testing.T) {
 		"a backup without a network":      `sed '/^net0/d; s,200/vm-200,999/vm-999,' lxc/200.conf > lxc/999.conf; mv lxc/{999,200}.conf`,
 		"a backup's disk, and a new name": `sed s/200/999/g lxc/200.conf > lxc/999.conf; sed -i 's/ct200/new/; s/200/999/g' lxc/200.conf`,
 		"a backup with a bind mount":      `echo mp0: /srv,mp=/srv >> lxc/201.conf; sed s,201/vm-201-disk-0,200/vm-200-disk-1, lxc/201.conf > lxc/200.conf`,
-		"one more disk":                   `echo 'mp0: data:201/vm-201-disk-0.raw,mp=/mnt' >> lxc/200.conf`,
-		"another disk and name":           `sed -i s/200/201/g\;s/ct201/new/ lxc/200.conf`,
-		"renamed, edited and back":        `mv lxc/{200,999}.conf; sed -i 's/ct200/new/; s/00:00:00/00:00:09/' lxc/999.conf; mv lxc/{999,200}.conf`,
+		"a namesake's bind mount": `sed -i '/^net0/d; s/ct201/ct200/' lxc/20?.conf; echo pool:web::201:: >> user.cfg
+			for id in 201 200; do printf 'mp0: /srv,mp=/srv\ncores: 2\n' >> lxc/$id.conf; done`,
+		"rebuilt, with its old disk": `sed -i /^net0/d lxc/200.conf; rm lxc/200.conf; printf 'hostname: ct200\nrootfs: data:200/vm-200-disk-1.raw\n' > lxc/200.conf
+			echo 'acl:1:/vms/200:alice@pve:PVEVMUser:' >> user.cfg; sed -i s/disk-1/disk-0/ lxc/200.conf`,
+		"a volume name of another node": `rm qemu-server/100.conf; echo 'cores: 1' > nodes/n2/qemu-server/100.conf; cp .trash/100/*.conf nodes/n2/qemu-server/100.conf
+			echo 'cores: 2' >> lxc/200.conf`,
+		"one more disk":            `echo 'mp0: data:201/vm-201-disk-0.raw,mp=/mnt' >> lxc/200.conf`,
+		"another disk and name":    `sed -i s/200/201/g\;s/ct201/new/ lxc/200.conf`,
+		"renamed, edited and back": `mv lxc/{200,999}.conf; sed -i 's/ct200/new/; s/00:00:00/00:00:09/' lxc/999.conf; mv lxc/{999,200}.conf`,
 	}, `refused '' cmp {lxc,$SCRATCH}/200.conf; grep -q vms/200 user.cfg; same "$(cat .rejected)" ""`)
 }
 
@@ -72,9 +81,10 @@ func TestAGuestsFileInheritsNothingFromARemovedOne(t *testing.T) {
 func TestAnEarlierGuestsFileDoesNotReplaceThePresentOne(t *testing.T) {
 	const next = `printf 'hostname: next\nrootfs: data:200/vm-200-disk-1.raw\n' > lxc/200.conf; `
 	runWithTwoTenants(t, map[string]string{
-		"from the trash":            `rm lxc/200.conf; ` + next + `refused 'not permitted' mv .trash/200/*.conf lxc/200.conf; grep -q 'an earlier guest 200' .rejected`,
-		"with the same access":      `rm lxc/200.conf; ` + next + `echo 'acl:1:/vms/200:alice@pve:PVEVMUser:' >> user.cfg`,
-		"after a rename":            `mv lxc/{200,300}.conf; ` + next + `refused '' cp lxc/{300,200}.conf; mv lxc/200.conf lxc/400.conf; mv lxc/{300,200}.conf; rm lxc/200.conf; ` + next,
-		"after a slip with install": `install -m 640 lxc/20{1,0}.conf`,
+		"from the trash":               `rm lxc/200.conf; ` + next + `refused 'not permitted' mv .trash/200/*.conf lxc/200.conf; grep -q 'an earlier guest 200' .rejected`,
+		"with the same access":         `rm lxc/200.conf; ` + next + `echo 'acl:1:/vms/200:alice@pve:PVEVMUser:' >> user.cfg`,
+		"with a disk that was deleted": `echo mp0: data:200/vm-200-disk-1.raw,mp=/mnt >> $SCRATCH/200.conf; rm lxc/200.conf; ` + next,
+		"after a rename":               `mv lxc/{200,300}.conf; ` + next + `refused '' cp lxc/{300,200}.conf; mv lxc/200.conf lxc/400.conf; mv lxc/{300,200}.conf; rm lxc/200.conf; ` + next,
+		"after a slip with install":    `install -m 640 lxc/20{1,0}.conf`,
 	}, `refused 'Invalid argument' cp $SCRATCH/200.conf lxc/; rm lxc/200.conf; cp $SCRATCH/200.conf lxc/; grep -q vms/200:alice user.cfg`)
 }

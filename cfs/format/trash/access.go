@@ -2,12 +2,44 @@ package trash
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
 )
+
+// CheckReplacement returns an error if an arrival puts the file of one guest over that of another,
+// and the two differ in who can reach them. Access goes by VMID, so a mistyped VMID would give the
+// guest to the other guest's users. current is the content that the arrival replaces.
+func (b Bin) CheckReplacement(a Arrival, current []byte) error {
+	other, found := b.findOtherGuest(a, current)
+	if !found {
+		return nil
+	}
+	if other.VMID == a.VMID {
+		return fmt.Errorf("this is the file of an earlier guest %d, which is in the trash as %s; "+
+			"to restore it, first remove or rename the file of the present guest in a change of its own", a.VMID, other.Name)
+	}
+	ofOther, e1 := b.accessOf(other)
+	ofReplaced, e2 := b.accessOf(existingGuest(a.Guest))
+	if err := errors.Join(e1, e2); err != nil {
+		return err
+	}
+	if difference := ofOther.differenceFrom(ofReplaced); difference != "" {
+		return fmt.Errorf("the file of guest %d must not replace that of guest %d, because their %s differ; "+
+			"to give it that VMID, first remove the file of guest %[2]d in a change of its own", other.VMID, a.VMID, difference)
+	}
+	return nil
+}
+
+// hasOtherUsers reports whether a guest has a permission or a pool that another guest lacks, or may have.
+func (b Bin) hasOtherUsers(g, than knownGuest) bool {
+	has, e1 := b.accessOf(g)
+	other, e2 := b.accessOf(than)
+	return errors.Join(e1, e2) != nil || !isSubset(has.permissions, other.permissions) || !isSubset(has.pools, other.pools)
+}
 
 // access is what decides who can reach a guest. The lists are sorted.
 type access struct {

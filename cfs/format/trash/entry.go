@@ -25,7 +25,7 @@ const (
 	Removed       Reason = "removed"   // the guest's file was deleted
 	Destroyed     Reason = "destroyed" // by a task, with trash-days set
 	Moved         Reason = "moved"     // the file was renamed to another VMID
-	VolumeRemoved Reason = "volume"    // one volume, with trash-days set
+	VolumeRemoved Reason = "volume"    // one volume
 )
 
 // A State says where the firewall file and the memberships of an entry are.

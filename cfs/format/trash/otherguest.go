@@ -1,0 +1,199 @@
+package trash
+
+import (
+	"bytes"
+	"iter"
+	"slices"
+	"strings"
+
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/holding"
+	"etcpve/cfs/layout"
+)
+
+// A knownGuest is a guest in the trash or an existing one, whose entry has only the field Guest.
+type knownGuest struct{ Entry }
+
+func existingGuest(g layout.Guest) knownGuest { return knownGuest{Entry{Guest: g}} }
+
+func (g knownGuest) isDeleted() bool { return g.Name != "" }
+
+func (g knownGuest) configPath() string {
+	if g.isDeleted() {
+		return g.ConfigPath()
+	}
+	return g.Path()
+}
+
+// knownGuests yields the existing guests, and then those in the trash. It skips what it cannot
+// read, because another guest's damaged entry must not prevent a save.
+func (b Bin) knownGuests() iter.Seq[knownGuest] {
+	return func(yield func(knownGuest) bool) {
+		guests, _ := b.View.Guests()
+		for _, g := range guests {
+			if !yield(existingGuest(g)) {
+				return
+			}
+		}
+		vmids, _ := b.VMIDs()
+		for _, vmid := range vmids {
+			entries, _ := b.Entries(vmid)
+			for _, e := range slices.Backward(entries) {
+				if !yield(knownGuest{e}) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// A replacement is an arrival over the file of a guest.
+type replacement struct {
+	Arrival
+	was, is  *guest.Config
+	likeness Likeness
+	added    []string // the existing volumes, devices and directories that only the new file names
+	kept     []string // those that both files name
+}
+
+// findOtherGuest returns the guest whose file an arrival is, unless that is the guest with the
+// content current or a copy of it.
+func (b Bin) findOtherGuest(a Arrival, current []byte) (other knownGuest, found bool) {
+	if a.From == "" && !addsVolumeLine(a, current) {
+		return other, false
+	}
+	r := newReplacement(a, current)
+	if isPlaceholder(r.was) || r.isEditedCopy() {
+		return other, false
+	}
+	other, found = b.findSource(r)
+	if found && r.mayBeRestored() && !b.hasOtherUsers(other, existingGuest(a.Guest)) {
+		return other, false
+	}
+	return other, found
+}
+
+// addsVolumeLine spares most saves the parsing.
+func addsVolumeLine(a Arrival, current []byte) bool {
+	settings, _, _ := bytes.Cut(a.Config, []byte("\n["))
+	for line := range bytes.Lines(bytes.TrimPrefix(settings, []byte("\ufeff"))) {
+		key, _, _ := bytes.Cut(line, []byte(":"))
+		if guest.IsVolume(a.Kind, string(bytes.TrimSpace(key))) && !bytes.Contains(current, line) {
+			return true
+		}
+	}
+	return false
+}
+
+func newReplacement(a Arrival, current []byte) replacement {
+	r := replacement{Arrival: a}
+	r.was, _ = guest.Parse(a.Kind, a.VMID, string(current)) // the syntax is checked elsewhere
+	r.is, _ = guest.Parse(a.Kind, a.VMID, string(a.Config))
+	r.likeness = Compare(r.was, r.is)
+	had := volumesOf(r.was)
+	for _, v := range guest.Volumes(a.Kind, r.is.Main) {
+		switch _, _, isRequest := guest.NewVolume(v.Volume); {
+		case isRequest, v.IsCDROM():
+		case slices.Contains(had, v.Volume):
+			r.kept = append(r.kept, v.Volume)
+		default:
+			r.added = append(r.added, v.Volume)
+		}
+	}
+	return r
+}
+
+// isEditedCopy reports whether the new file resembles the replaced one and brings no other disks.
+func (r replacement) isEditedCopy() bool {
+	sharesDisk := r.likeness != Unrelated && len(r.kept) > 0
+	return len(r.added) == 0 && (sharesDisk || r.likeness >= SameName)
+}
+
+// mayBeRestored reports whether the new file looks like that of a restored backup of the guest. A guest
+// that began as a copy of the file may still have the UUID, so the name has to match too.
+func (r replacement) mayBeRestored() bool {
+	return r.likeness >= SameName && NameOf(r.was.Main) == NameOf(r.is.Main)
+}
+
+// findSource returns the guest whose file is renamed or was copied.
+func (b Bin) findSource(r replacement) (source knownGuest, found bool) {
+	if from, isGuest := layout.GuestOf(r.From); isGuest {
+		return existingGuest(from), from.VMID != r.VMID
+	}
+	hasOwnIdentity := r.likeness == SameAddress && len(r.kept) > 0 && r.changesOnlyDisks() // which spares a new disk the search
+	if r.From == "" && (len(r.added) == 0 || hasOwnIdentity) {
+		return source, false
+	}
+	for g := range b.knownGuests() {
+		if g.MovedTo == r.VMID || g.configPath() == r.Path() { // it is the guest that is replaced
+			continue
+		}
+		if g.configPath() == r.From || b.isCopyOf(g, r) {
+			return g, true
+		}
+	}
+	return source, false
+}
+
+// isCopyOf reports whether the new file adds a disk of a guest, and is rather that guest's file than an edit.
+func (b Bin) isCopyOf(g knownGuest, r replacement) bool {
+	text, _ := b.View.Text(g.configPath()) // a guest without a file cannot be recognised
+	if !slices.ContainsFunc(r.added, func(volume string) bool { return strings.Contains(text, volume) }) {
+		return false
+	}
+	c, _ := guest.Parse(g.Kind, g.VMID, text)
+	named := slices.DeleteFunc(volumesOf(c), func(volume string) bool { return b.isNameReused(volume, g, r.Guest) })
+	return r.takesDiskOf(named) && r.resembles(c)
+}
+
+// isNameReused reports whether the name of a guest's volume means another volume for the guest
+// that has the VMID in that name: the old one was freed, or is on another node.
+func (b Bin) isNameReused(volume string, g knownGuest, present layout.Guest) bool {
+	if OwnerOf(volume) != present.VMID {
+		return false
+	}
+	if g.isDeleted() && !g.hasVolume(volume, "") {
+		return true
+	}
+	storages, err := b.View.Storages()
+	return err == nil && g.Node != present.Node && holding.IsLocal(volume, storages)
+}
+
+// takesDiskOf reports whether the new file adds one of a guest's disks. A device or a directory does not
+// count beside new volumes, because that is what the restore of that guest's backup writes.
+func (r replacement) takesDiskOf(disks []string) bool {
+	hasNewVolumes := !isSubset(OwnVolumes(r.is), disks)
+	return slices.ContainsFunc(r.added, func(volume string) bool {
+		return slices.Contains(disks, volume) && (OwnerOf(volume) != 0 || !hasNewVolumes)
+	})
+}
+
+// resembles reports whether the new file, which has a disk of another configuration, stems from that
+// one. It does unless something ties it to the replaced file.
+func (r replacement) resembles(other *guest.Config) bool {
+	likeness := Compare(other, r.is)
+	switch {
+	case len(changedKeys(other, r.is)) == 0, likeness >= SameName && likeness > r.likeness:
+		return true
+	case r.changesOnlyDisks(), r.likeness != Unrelated && !isSubset(r.kept, volumesOf(other)):
+		return false
+	case r.likeness >= SameName:
+		return likeness == r.likeness && NameOf(other.Main) == NameOf(r.is.Main)
+	}
+	return true
+}
+
+func (r replacement) changesOnlyDisks() bool {
+	return !slices.ContainsFunc(changedKeys(r.was, r.is), func(key string) bool {
+		return !guest.IsVolume(r.Kind, key) && !strings.HasPrefix(key, "unused") && key != "boot"
+	})
+}
+
+// changedKeys returns the settings in which two configurations differ; a key may appear twice.
+func changedKeys(a, b *guest.Config) []string {
+	return slices.DeleteFunc(slices.Concat(a.Main.Keys(), b.Main.Keys()), func(key string) bool { return a.Main.Get(key) == b.Main.Get(key) })
+}
+
+func isSubset(part, whole []string) bool {
+	return !slices.ContainsFunc(part, func(s string) bool { return !slices.Contains(whole, s) })
+}
