@@ -14,6 +14,7 @@ import (
 
 	"etcpve/cfs/command"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/draft"
 	"etcpve/cfs/tree"
 
 	"golang.org/x/sys/unix"
@@ -190,5 +191,24 @@ func TestClaimsEnd(t *testing.T) {
 	left("d/theirs", 2)
 	if err := unix.Rmdir(r.path("d")); err != nil {
 		t.Errorf("a directory that looks empty: %v", err)
+	}
+}
+
+func TestADraftCreatesAGuestWithoutAClaim(t *testing.T) {
+	r := newRig(t)
+	create := func(path string) error { return draft.Create(r.path(path), []byte("lock: create\n"), 0o640) }
+	var err error
+	if commits := r.commitsOf(func() { err = create("nodes/n1/qemu-server/100.conf") }); err != nil || commits != 1 {
+		t.Errorf("got %d commits and the error %v, want one commit", commits, err)
+	}
+	claimed, err := os.OpenFile(r.path("nodes/n1/lxc/101.conf"), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o640)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer claimed.Close()
+	for _, taken := range []string{"qemu-server/100.conf", "lxc/100.conf", "lxc/101.conf", "qemu-server/101.conf"} {
+		if err := create("nodes/n1/" + taken); !errors.Is(err, os.ErrExist) {
+			t.Errorf("%s: got %v, want that it exists", taken, err)
+		}
 	}
 }

@@ -91,26 +91,22 @@ func (f Files) Remove(ctx context.Context, path string) error {
 }
 
 // make writes a file that must not be there yet. An attempt that pmxcfs did not answer may have created
-// the file, empty or complete. A restarted pmxcfs may learn of that only with the next attempt.
+// the file. A restarted pmxcfs may learn of that only with the next attempt.
 func (f Files) make(ctx context.Context, path, content string) error {
 	path = filepath.Join(f.Tree, path)
 	mayBeOurs := false
 	attempt := func() error {
-		file, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_EXCL, 0o640)
+		err := draft.Create(path, []byte(content), 0o640)
 		if mayBeOurs && errors.Is(err, os.ErrExist) {
 			switch text, e := treefile.ReadFile(path); {
 			case treefile.IsDisconnected(e):
 				return e
-			case e == nil && (len(text) == 0 || string(text) == content):
-				file, err = os.OpenFile(path, os.O_WRONLY|os.O_TRUNC, 0)
+			case e == nil && string(text) == content:
+				return nil
 			}
 		}
-		mayBeOurs = mayBeOurs || err == nil || treefile.IsUnanswered(err)
-		if err != nil {
-			return err
-		}
-		_, err = file.WriteString(content)
-		return errors.Join(err, file.Close())
+		mayBeOurs = mayBeOurs || treefile.IsUnanswered(err)
+		return err
 	}
 	return f.Patiently(ctx, func() error { return treefile.Do(path, attempt) })
 }

@@ -25,7 +25,13 @@ var ErrChanged = errors.New("the file was changed by somebody else in the meanti
 // happens meanwhile, it has the old or the new one. On the cluster file system mode
 // counts for nothing; there it follows from the path.
 func Save(path string, content []byte, mode os.FileMode) error {
-	return treefile.Do(path, func() error { return save(path, path+".tmp."+rand.Text(), content, mode) }) // several may write one file
+	return treefile.Do(path, func() error { return save(path, path+".tmp."+rand.Text(), content, mode, os.Rename) }) // several may write one file
+}
+
+// Create makes one attempt to write a file that must not exist yet, in one step. O_EXCL takes two: if
+// pmxcfs dies between them, the name stays claimed for some seconds although no file is there.
+func Create(path string, content []byte, mode os.FileMode) error {
+	return save(path, path+".tmp."+rand.Text(), content, mode, treefile.RenameExclusive)
 }
 
 // SaveOver gives a file new content in one step if it still has the content that
@@ -60,7 +66,7 @@ func compareAndSave(path string, read, content []byte, mode os.FileMode) error {
 	if !bytes.Equal(now, read) {
 		return fmt.Errorf("%s: %w", path, ErrChanged)
 	}
-	err = save(path, path+".over."+layout.Digest(read)+"."+rand.Text(), content, mode)
+	err = save(path, path+".over."+layout.Digest(read)+"."+rand.Text(), content, mode, os.Rename)
 	if errors.Is(err, syscall.EAGAIN) {
 		return fmt.Errorf("%s: %w", path, ErrChanged)
 	}
@@ -117,7 +123,7 @@ func lockDir(dir string) (release func(), err error) {
 	return func() { d.Close() }, nil
 }
 
-func save(path, name string, content []byte, mode os.FileMode) error {
+func save(path, name string, content []byte, mode os.FileMode, rename func(from, to string) error) error {
 	err := os.WriteFile(name, content, mode)
 	if err == nil && mode&0o007 != 0 { // whatever the umask
 		err = os.Chmod(name, mode)
@@ -125,7 +131,7 @@ func save(path, name string, content []byte, mode os.FileMode) error {
 	if err != nil {
 		return explain(path, errors.Join(err, remove(name)))
 	}
-	if err := os.Rename(name, path); err != nil {
+	if err := rename(name, path); err != nil {
 		return explain(path, errors.Join(err, remove(name)))
 	}
 	return nil
