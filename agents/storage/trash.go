@@ -68,8 +68,7 @@ func (c Catalog) MoveToTrash(ctx context.Context, volume, user string) (kept boo
 	if guest.IsCloudInit(volume) { // a deleted guest with the VMID may need the same drive
 		return c.IsInTrash(volume), nil
 	}
-	bin := trash.Dir(ctx, c.Tree)
-	days, err := bin.Days()
+	days, err := trash.Dir(ctx, c.Tree).Days()
 	owner := trash.OwnerOf(volume)
 	if err != nil || days == 0 || owner == 0 || strings.Contains(volume, "-state-") {
 		return false, err
@@ -80,8 +79,13 @@ func (c Catalog) MoveToTrash(ctx context.Context, volume, user string) (kept boo
 	if _, err := c.LookUp(ctx, volume); errors.Is(err, ErrNoVolume) {
 		return false, nil
 	}
-	e := trash.Entry{Guest: layout.Guest{VMID: owner, Node: c.Node}, Time: time.Now(), User: user,
+	return true, c.AddToTrash(ctx, volume, user)
+}
+
+// AddToTrash gives a guest's volume on this node an entry of its own.
+func (c Catalog) AddToTrash(ctx context.Context, volume, user string) error {
+	e := trash.Entry{Guest: layout.Guest{VMID: trash.OwnerOf(volume), Node: c.Node}, Time: time.Now(), User: user,
 		Reason: trash.VolumeRemoved, State: trash.Stored, Volumes: []string{volume}}
-	_, err = bin.Add(e, nil, nil)
-	return true, err
+	_, err := trash.Dir(ctx, c.Tree).Add(e, nil, nil)
+	return err
 }

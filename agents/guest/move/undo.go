@@ -3,6 +3,7 @@ package move
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -15,6 +16,8 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
@@ -46,7 +49,7 @@ func (j transfer) repairMigrate(ctx context.Context) error {
 	case err != nil || j.Text(keySession) == "": // without one, nothing was begun
 		return err
 	case c == nil:
-		return j.stayWithoutFile(ctx)
+		return errors.Join(j.stayWithoutFile(ctx), j.trashLeftVolumes(ctx))
 	case node == j.Text("target"):
 		return j.leave(ctx, node)
 	case node != j.Node:
@@ -56,6 +59,25 @@ func (j transfer) repairMigrate(ctx context.Context) error {
 		return nil
 	}
 	return j.stay(ctx)
+}
+
+// trashLeftVolumes puts the disks that this node has sent into the trash, for a guest that is gone.
+// Otherwise the next guest with its VMID would find them.
+func (j transfer) trashLeftVolumes(ctx context.Context) error {
+	for volume := range j.pairs() {
+		isNamed, err := j.Named(ctx, volume)
+		if err != nil {
+			return err
+		}
+		if isGone, _ := j.IsGone(ctx, volume); isGone || isNamed || trash.OwnerOf(volume) == 0 || guest.IsCloudInit(volume) {
+			continue
+		}
+		j.Log.Printf("%s no longer exists; its volume '%s' on node '%s' goes to the trash", j.name(), volume, j.Node)
+		if err := j.Catalog.AddToTrash(ctx, volume, user.Root); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // warnOfKeptVolumes lists what this node still has of a guest that is on a third node now. The volumes

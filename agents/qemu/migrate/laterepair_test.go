@@ -14,6 +14,7 @@ import (
 
 	"etcpve/agents/kit/task"
 	"etcpve/agents/qemu/verbs"
+	"etcpve/cfs/format/trash"
 )
 
 // beginMigrationToSilentNode starts a migration from n2 that keeps its lock, because n3 does not answer.
@@ -117,15 +118,33 @@ func TestALateRepairReportsTheVolumesOfAVMOnAThirdNode(t *testing.T) {
 	volume := c.volume("local", "raw", "one")
 	c.must(os.MkdirAll(filepath.Join(c.dir, "nodes/n3/qemu-server"), 0o755))
 	c.write(1, "nodes/n3/qemu-server/100.conf", idle+"scsi0: "+volume+"\n")
+	got := c.repairMigrationThatSent(volume)
+	if want := "'"+volume+"' is kept on node 'n1'"; !strings.Contains(got, want) {
+		c.Errorf("the log is\n%s\nwant %q", got, want)
+	}
+	c.holds(1, volume, "one")
+}
+
+func TestALateRepairPutsTheVolumesOfADestroyedVMIntoTheTrash(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	volume := c.volume("local", "raw", "one")
+	log := c.repairMigrationThatSent(volume)
+	if entries, err := trash.Dir(t.Context(), c.tree(1)).Holding(volume, "n1"); err != nil || len(entries) != 1 {
+		c.Errorf("the trash has %v (%v), want one entry for %s; the log is\n%s", entries, err, volume, log)
+	}
+	c.holds(1, volume, "one")
+}
+
+// repairMigrationThatSent writes the file of a task on n1 that was killed at the hand-over, and returns the log of its repair.
+func (c *cluster) repairMigrationThatSent(volume string) string {
+	c.Helper()
 	const killed = "UPID:n1:003FFFFF:00000001:00000001:" + Migrate + ":100:root@pam:"
 	c.write(1, filepath.Join(task.Dir("n1"), killed), requestOf(Migrate, []string{"target", "n2", "session", "first", "moved", volume + " " + volume}).String())
 	c.awaitEnd(1, Migrate)
 	f, err := task.Named(c.tree(1), "n1", killed)
 	c.must(err)
-	got, err := task.ReadLog(filepath.Join(c.place(1).RunDir, "tasks"), f.UPID)
+	log, err := task.ReadLog(filepath.Join(c.place(1).RunDir, "tasks"), f.UPID)
 	c.must(err)
-	if want := "'"+volume+"' is kept on node 'n1'"; !strings.Contains(got, want) {
-		c.Errorf("the log is\n%s\nwant %q", got, want)
-	}
-	c.holds(1, volume, "one")
+	return log
 }
