@@ -489,3 +489,19 @@ func BenchmarkBalance(b *testing.B) {
 		})
 	}
 }
+
+func TestAServiceOnItsTargetHasMigratedAlthoughItsLRMWasRestarted(t *testing.T) {
+	for node, want := range map[string]string{"n2": "vm:1 started n2", "n3": "vm:1 error n1"} {
+		w := newWorld(3, ha.DefaultSettings)
+		w.add("vm:1", "n1", nil)
+		w.rounds(3)
+		w.Commands = []string{"migrate vm:1 n2"}
+		w.round()
+		w.add("vm:1", node, nil)
+		w.LRMs["n1"].Results[w.outcome.Status.Services["vm:1"].UID] = ha.Result{SID: "vm:1", State: ha.Migrate, Code: ha.WrongNode}
+		w.round()
+		if got := w.states(); got != want {
+			t.Errorf("with the guest on %s: got %q, want %q", node, got, want)
+		}
+	}
+}

@@ -87,6 +87,9 @@ func (r *round) moving(t task) {
 		}
 		return
 	}
+	if result.Code == ha.WrongNode && t.config.Node == t.s.Target { // its LRM was restarted after the hand-over
+		result.Code = ha.Success
+	}
 	next := values{node: t.s.Node}
 	switch result.Code {
 	case ha.Success:
