@@ -18,6 +18,7 @@ type world struct {
 	outcome   Outcome
 	fenceable map[string]bool
 	locked    map[string]string
+	runsOn    map[string]string
 	uids      int
 }
 
@@ -29,6 +30,8 @@ func (w *world) AgentLock(node string) ha.Grip {
 }
 
 func (w *world) GuestLock(sid string) string { return w.locked[sid] }
+
+func (w *world) RunsOn(sid string) string { return w.runsOn[sid] }
 
 func (w *world) NewUID() string {
 	w.uids++
@@ -503,5 +506,24 @@ func TestAServiceOnItsTargetHasMigratedAlthoughItsLRMWasRestarted(t *testing.T) 
 		if got := w.states(); got != want {
 			t.Errorf("with the guest on %s: got %q, want %q", node, got, want)
 		}
+	}
+}
+
+func TestRecoveryLeavesAGuestThatRunsOnItsMigrationTarget(t *testing.T) {
+	w := newWorld(3, ha.DefaultSettings)
+	w.add("vm:1", "n3", nil)
+	w.add("vm:2", "n3", nil)
+	w.rounds(3)
+	w.disconnect("n3")
+	w.fenceable["n3"] = true
+	w.rounds(5)
+	w.add("vm:1", "n2", nil)
+	w.runsOn = map[string]string{"vm:1": "n2", "vm:2": "n3"}
+	w.round()
+	if got, want := w.outcome.Changes, []Change{Steal{"vm:2", "n3", "n1", false, "n3"}}; !slices.Equal(got, want) {
+		t.Errorf("got the changes %v, want %v", got, want)
+	}
+	if got, want := w.states(), "vm:1 started n2, vm:2 started n1"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

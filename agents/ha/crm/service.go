@@ -335,6 +335,11 @@ func (r *round) recover(t task) {
 		return
 	}
 	old := t.s.Node
+	if node := r.hands.RunsOn(t.sid); node != old && r.online(node) {
+		r.log.Info("service '%s' has left the fenced node '%s' and runs on node '%s'", t.sid, old, node)
+		r.continueOn(t, node)
+		return
+	}
 	node := r.choose(t, bestScore)
 	switch node {
 	case "":
@@ -356,6 +361,11 @@ func (r *round) recover(t task) {
 	}
 	// A master that died before it wrote its status may have moved it already.
 	r.out.Changes = append(r.out.Changes, Steal{t.sid, cmp.Or(t.config.Node, old), node, stale, old})
+	r.continueOn(t, node)
+}
+
+// continueOn ends the recovery of a service on a node.
+func (r *round) continueOn(t task, node string) {
 	t.config.Node = node
 	r.view.Resources[t.sid] = t.config
 	r.enter(t.sid, active(t.config.Request), values{node: node})

@@ -48,6 +48,8 @@ type Hands interface {
 	AgentLock(node string) ha.Grip
 	// GuestLock returns the kind of the configuration lock of a guest, or "".
 	GuestLock(sid string) string
+	// RunsOn returns the node whose holder record says that it runs a guest, or "".
+	RunsOn(sid string) string
 	// NewUID returns a string never returned before.
 	NewUID() string
 }

@@ -19,6 +19,7 @@ import (
 	"etcpve/agents/ha/files"
 	"etcpve/agents/ha/lrm"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
 )
@@ -119,6 +120,19 @@ func (s crmStore) GuestLock(sid string) string {
 	}
 	c, _ := guest.Parse(g.Kind, g.VMID, text)
 	return c.Main.Get("lock")
+}
+
+// RunsOn returns the node whose holder record says that it runs a guest, or "".
+func (s crmStore) RunsOn(sid string) string {
+	g, err := guestOf(sid, s.node)
+	if err != nil {
+		return ""
+	}
+	held, err := holding.Read(view.Dir(s.files.Root), g.VMID)
+	if err != nil || !held.Runs() || held.RunsAs != 0 || held.Kind != g.Kind {
+		return ""
+	}
+	return held.Node
 }
 
 // NewUID returns a random string.

@@ -174,6 +174,9 @@ func (d nodeAccess) AgentLock(node string) ha.Grip { return d.Try(ha.AgentLock(n
 
 func (d nodeAccess) GuestLock(sid string) string { return d.cluster.guestLocks[sid] }
 
+// RunsOn knows no node, because the simulation has no holder records.
+func (nodeAccess) RunsOn(string) string { return "" }
+
 func (d nodeAccess) NewUID() string {
 	d.cluster.uids++
 	return fmt.Sprintf("simulated-%d", d.cluster.uids)
