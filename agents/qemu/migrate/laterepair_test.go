@@ -119,7 +119,7 @@ func TestALateRepairReportsTheVolumesOfAVMOnAThirdNode(t *testing.T) {
 	c.must(os.MkdirAll(filepath.Join(c.dir, "nodes/n3/qemu-server"), 0o755))
 	c.write(1, "nodes/n3/qemu-server/100.conf", idle+"scsi0: "+volume+"\n")
 	got := c.repairMigrationThatSent(volume)
-	if want := "'"+volume+"' is kept on node 'n1'"; !strings.Contains(got, want) {
+	if want := "'" + volume + "' is kept on node 'n1'"; !strings.Contains(got, want) {
 		c.Errorf("the log is\n%s\nwant %q", got, want)
 	}
 	c.holds(1, volume, "one")

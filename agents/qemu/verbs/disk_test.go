@@ -103,6 +103,17 @@ func TestAVolumeThatADeletedGuestHasBorrowedIsNotUnreferenced(t *testing.T) {
 	n.volumes("local", 100, strings.TrimPrefix(borrowed, "local:"))
 }
 
+func TestDestroyKeepsTheDiskOfAnEarlierGuestInTheTrash(t *testing.T) {
+	n := newNode(t)
+	n.do(Create, 100, blank("scsi0", "local:1", "scsi1", "local:1")...)
+	const earlier = "100/vm-100-disk-0.raw"
+	_, err := trash.Dir(t.Context(), n.Tree).Add(trash.Entry{Guest: layout.Guest{VMID: 100, Node: "n1", Kind: layout.QEMU}, Time: time.Now(), User: "root@pam",
+		Reason: trash.Removed, State: trash.Stored, Volumes: []string{"local:" + earlier}}, []byte("scsi0: local:"+earlier+"\n"), nil)
+	n.must(err)
+	n.do(Destroy, 100)
+	n.volumes("local", 100, earlier)
+}
+
 func TestDestroyPurges(t *testing.T) {
 	n := newNode(t)
 	n.do(Create, 100, blank("scsi0", "local:1")...)
