@@ -9,6 +9,7 @@ const twoTenants = `
 	done
 	sed -i s/images/images,rootdir/ storage.cfg
 	echo 'acl:1:/vms/200:alice@pve:PVEVMUser:' >> user.cfg
+	printf 'user:bob@pve:1:0::::::\nacl:1:/pool/web:bob@pve:PVEVMUser:\n' >> user.cfg
 	cp lxc/20?.conf $SCRATCH
 `
 
@@ -42,9 +43,13 @@ func TestAGuestsFileDoesNotReplaceOneWithOtherAccess(t *testing.T) {
 		"a restored backup with users": `sed s,200/vm-200,201/vm-201, lxc/200.conf | tee $SCRATCH/201.conf > lxc/201.conf; echo pool:web::201:: >> user.cfg` + move,
 		"a rescue container":           `sed -i 's|^net0.*|mp0: data:200/vm-200-disk-0.raw,mp=/mnt|' {lxc,$SCRATCH}/201.conf` + move + `refused '' cp lxc/20{1,0}.conf`,
 		"known only by its disk":       `sed '/^net0/d; s/ct201/shop/' lxc/201.conf > $SCRATCH/x; refused '' cp $SCRATCH/x lxc/200.conf`,
-		"a pool":                       withoutGrant + `echo pool:web::200:: >> user.cfg` + move + `grep -q 'their pools differ' .rejected`,
-		"a denial":                     withoutGrant + `echo acl:1:/vms/201:alice@pve:NoAccess: >> user.cfg` + move,
-		"a firewall":                   withoutGrant + `cp firewall/{100,201}.fw` + move + `grep -q 'their firewall files differ' .rejected`,
+		"a directory that a third mounts": `echo mp0: /srv,mp=/srv | tee lxc/199.conf >> lxc/201.conf; echo acl:1:/vms/199:alice@pve:PVEVMUser: >> user.cfg
+			refused '' cp lxc/20{1,0}.conf`,
+		"a detached disk":          `sed -i s/^rootfs/unused0/ lxc/201.conf; refused '' cp lxc/20{1,0}.conf`,
+		"while it is being cloned": withoutGrant + `rm lxc/200.conf; echo 'lock: create' | tee $SCRATCH/200.conf > lxc/200.conf` + move + `refused '' cp lxc/20{1,0}.conf`,
+		"a pool":                   withoutGrant + `echo pool:web::200:: >> user.cfg` + move + `grep -q 'their pools differ' .rejected`,
+		"a denial":                 withoutGrant + `echo acl:1:/vms/201:alice@pve:NoAccess: >> user.cfg` + move,
+		"a firewall":               withoutGrant + `cp firewall/{100,201}.fw` + move + `grep -q 'their firewall files differ' .rejected`,
 		"a port forward": withoutGrant + `mkdir -p sdn; printf 'subnet: z-10.0.0.0-24\n\tvnet v\n\tgateway 10.0.0.1\n\tport-forward port=80,guest=200\n' > sdn/subnets.cfg` +
 			move + `grep -q 'their port forwards differ' .rejected`,
 	}, `cmp {lxc,$SCRATCH}/200.conf; test ! -e priv/inventory/200; grep -q 'the file of guest 201 must not replace that of guest 200' .rejected`)
@@ -65,9 +70,11 @@ func TestAGuestKeepsItsUsersOverOrdinarySaves(t *testing.T) {
 			echo 'acl:1:/vms/200:alice@pve:PVEVMUser:' >> user.cfg; sed -i s/disk-1/disk-0/ lxc/200.conf`,
 		"a volume name of another node": `rm qemu-server/100.conf; echo 'cores: 1' > nodes/n2/qemu-server/100.conf; cp .trash/100/*.conf nodes/n2/qemu-server/100.conf
 			echo 'cores: 2' >> lxc/200.conf`,
-		"one more disk":            `echo 'mp0: data:201/vm-201-disk-0.raw,mp=/mnt' >> lxc/200.conf`,
-		"another disk and name":    `sed -i s/200/201/g\;s/ct201/new/ lxc/200.conf`,
-		"renamed, edited and back": `mv lxc/{200,999}.conf; sed -i 's/ct200/new/; s/00:00:00/00:00:09/' lxc/999.conf; mv lxc/{999,200}.conf`,
+		"a new name, address and disk":     `sed -i 's/ct200/rescue/; s/00:00:00/00:00:09/; $a mp0: data:201/vm-201-disk-0.raw,mp=/mnt' lxc/200.conf`,
+		"a backup in a pool without users": `sed s,200/vm-200,999/vm-999, lxc/200.conf > lxc/999.conf; echo pool:test::999:: >> user.cfg; cp lxc/{999,200}.conf`,
+		"one more disk":                    `echo 'mp0: data:201/vm-201-disk-0.raw,mp=/mnt' >> lxc/200.conf`,
+		"another disk and name":            `sed -i s/200/201/g\;s/ct201/new/ lxc/200.conf`,
+		"renamed, edited and back":         `mv lxc/{200,999}.conf; sed -i 's/ct200/new/; s/00:00:00/00:00:09/' lxc/999.conf; mv lxc/{999,200}.conf`,
 	}, `refused '' cmp {lxc,$SCRATCH}/200.conf; grep -q vms/200 user.cfg; same "$(cat .rejected)" ""`)
 }
 

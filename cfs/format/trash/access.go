@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
 )
@@ -22,6 +23,9 @@ func (b Bin) CheckReplacement(a Arrival, current []byte) error {
 		return fmt.Errorf("this is the file of an earlier guest %d, which is in the trash as %s; "+
 			"to restore it, first remove or rename the file of the present guest in a change of its own", a.VMID, other.Name)
 	}
+	if c, _ := guest.Parse(a.Kind, a.VMID, string(current)); c.Main.Has("lock") {
+		return fmt.Errorf("the file of guest %d must not replace that of guest %d, which is locked (%s)", other.VMID, a.VMID, c.Main.Get("lock"))
+	}
 	ofOther, e1 := b.accessOf(other)
 	ofReplaced, e2 := b.accessOf(existingGuest(a.Guest))
 	if err := errors.Join(e1, e2); err != nil {
@@ -34,11 +38,23 @@ func (b Bin) CheckReplacement(a Arrival, current []byte) error {
 	return nil
 }
 
-// hasOtherUsers reports whether a guest has a permission or a pool that another guest lacks, or may have.
+// hasOtherUsers reports whether a guest has or may have a permission that another guest lacks, directly or through its pool.
 func (b Bin) hasOtherUsers(g, than knownGuest) bool {
 	has, e1 := b.accessOf(g)
 	other, e2 := b.accessOf(than)
-	return errors.Join(e1, e2) != nil || !isSubset(has.permissions, other.permissions) || !isSubset(has.pools, other.pools)
+	users, e3 := b.View.Text(user.File)
+	if errors.Join(e1, e2, e3) != nil || !isSubset(has.permissions, other.permissions) {
+		return true
+	}
+	for grant := range user.Parse(users).Grants() {
+		isGranted := func(pool string) bool {
+			return !slices.Contains(other.pools, pool) && strings.HasPrefix("/pool/"+pool+"/", grant.Path+"/")
+		}
+		if slices.ContainsFunc(has.pools, isGranted) {
+			return true
+		}
+	}
+	return false
 }
 
 // access is what decides who can reach a guest. The lists are sorted.

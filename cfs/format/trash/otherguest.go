@@ -3,6 +3,7 @@ package trash
 import (
 	"bytes"
 	"iter"
+	"math"
 	"slices"
 	"strings"
 
@@ -52,8 +53,8 @@ type replacement struct {
 	Arrival
 	was, is  *guest.Config
 	likeness Likeness
-	added    []string // the existing volumes, devices and directories that only the new file names
-	kept     []string // those that both files name
+	added    []string // the disks that only the new file names
+	kept     []string // those that both files have under the same key
 }
 
 // findOtherGuest returns the guest whose file an arrival is, unless that is the guest with the
@@ -63,7 +64,8 @@ func (b Bin) findOtherGuest(a Arrival, current []byte) (other knownGuest, found 
 		return other, false
 	}
 	r := newReplacement(a, current)
-	if isPlaceholder(r.was) || r.isEditedCopy() {
+	isEmpty := isPlaceholder(r.was) && !r.was.Main.Has("lock")
+	if isEmpty || r.isEditedCopy() {
 		return other, false
 	}
 	other, found = b.findSource(r)
@@ -78,7 +80,7 @@ func addsVolumeLine(a Arrival, current []byte) bool {
 	settings, _, _ := bytes.Cut(a.Config, []byte("\n["))
 	for line := range bytes.Lines(bytes.TrimPrefix(settings, []byte("\ufeff"))) {
 		key, _, _ := bytes.Cut(line, []byte(":"))
-		if guest.IsVolume(a.Kind, string(bytes.TrimSpace(key))) && !bytes.Contains(current, line) {
+		if isDiskKey(a.Kind, string(bytes.TrimSpace(key))) && !bytes.Contains(current, line) {
 			return true
 		}
 	}
@@ -91,16 +93,33 @@ func newReplacement(a Arrival, current []byte) replacement {
 	r.is, _ = guest.Parse(a.Kind, a.VMID, string(a.Config))
 	r.likeness = Compare(r.was, r.is)
 	had := volumesOf(r.was)
-	for _, v := range guest.Volumes(a.Kind, r.is.Main) {
-		switch _, _, isRequest := guest.NewVolume(v.Volume); {
-		case isRequest, v.IsCDROM():
-		case slices.Contains(had, v.Volume):
-			r.kept = append(r.kept, v.Volume)
-		default:
-			r.added = append(r.added, v.Volume)
+	before := disksOf(r.was)
+	for key, volume := range disksOf(r.is) {
+		if !slices.Contains(had, volume) {
+			r.added = append(r.added, volume)
+		} else if before[key] == volume {
+			r.kept = append(r.kept, volume)
 		}
 	}
 	return r
+}
+
+func isDiskKey(kind layout.Kind, key string) bool {
+	return guest.IsVolume(kind, key) || strings.HasPrefix(key, "unused")
+}
+
+// disksOf returns a guest's existing volumes, devices and directories by key, with the unused ones.
+func disksOf(c *guest.Config) map[string]string {
+	disks := map[string]string{}
+	for _, v := range guest.Volumes(c.Kind, c.Main) {
+		if _, _, isRequest := guest.NewVolume(v.Volume); !isRequest && !v.IsCDROM() {
+			disks[v.Key] = v.Volume
+		}
+	}
+	for _, key := range c.Main.Series("unused") {
+		disks[key] = strings.TrimPrefix(c.Main.Get(key), "file=")
+	}
+	return disks
 }
 
 // isEditedCopy reports whether the new file resembles the replaced one and brings no other disks.
@@ -124,26 +143,31 @@ func (b Bin) findSource(r replacement) (source knownGuest, found bool) {
 	if r.From == "" && (len(r.added) == 0 || hasOwnIdentity) {
 		return source, false
 	}
+	fewest := math.MaxInt
 	for g := range b.knownGuests() {
 		if g.MovedTo == r.VMID || g.configPath() == r.Path() { // it is the guest that is replaced
 			continue
 		}
-		if g.configPath() == r.From || b.isCopyOf(g, r) {
+		if g.configPath() == r.From {
 			return g, true
 		}
+		if changes, isCopy := b.compareWith(g, r); isCopy && changes < fewest { // several guests may name one disk
+			source, found, fewest = g, true, changes
+		}
 	}
-	return source, false
+	return source, found
 }
 
-// isCopyOf reports whether the new file adds a disk of a guest, and is rather that guest's file than an edit.
-func (b Bin) isCopyOf(g knownGuest, r replacement) bool {
+// compareWith reports whether the new file adds a disk of a guest and is rather that guest's file than
+// an edit, and if so, how much it differs from that file.
+func (b Bin) compareWith(g knownGuest, r replacement) (changes int, isCopy bool) {
 	text, _ := b.View.Text(g.configPath()) // a guest without a file cannot be recognised
 	if !slices.ContainsFunc(r.added, func(volume string) bool { return strings.Contains(text, volume) }) {
-		return false
+		return 0, false
 	}
 	c, _ := guest.Parse(g.Kind, g.VMID, text)
 	named := slices.DeleteFunc(volumesOf(c), func(volume string) bool { return b.isNameReused(volume, g, r.Guest) })
-	return r.takesDiskOf(named) && r.resembles(c)
+	return len(changedKeys(c, r.is)), r.takesDiskOf(named) && r.resembles(c)
 }
 
 // isNameReused reports whether the name of a guest's volume means another volume for the guest
@@ -160,11 +184,11 @@ func (b Bin) isNameReused(volume string, g knownGuest, present layout.Guest) boo
 }
 
 // takesDiskOf reports whether the new file adds one of a guest's disks. A device or a directory does not
-// count beside new volumes, because that is what the restore of that guest's backup writes.
+// count in a new guest or beside new volumes, because a clone or a restore of that guest has it too.
 func (r replacement) takesDiskOf(disks []string) bool {
-	hasNewVolumes := !isSubset(OwnVolumes(r.is), disks)
+	mayBeClone := isPlaceholder(r.was) || !isSubset(OwnVolumes(r.is), disks)
 	return slices.ContainsFunc(r.added, func(volume string) bool {
-		return slices.Contains(disks, volume) && (OwnerOf(volume) != 0 || !hasNewVolumes)
+		return slices.Contains(disks, volume) && (OwnerOf(volume) != 0 || !mayBeClone)
 	})
 }
 
@@ -173,10 +197,12 @@ func (r replacement) takesDiskOf(disks []string) bool {
 func (r replacement) resembles(other *guest.Config) bool {
 	likeness := Compare(other, r.is)
 	switch {
-	case len(changedKeys(other, r.is)) == 0, likeness >= SameName && likeness > r.likeness:
+	case len(changedKeys(other, r.is)) == 0, likeness == SameAddress && r.likeness == Unrelated:
 		return true
-	case r.changesOnlyDisks(), r.likeness != Unrelated && !isSubset(r.kept, volumesOf(other)):
+	case isPlaceholder(r.was), r.changesOnlyDisks(), !isSubset(r.kept, volumesOf(other)):
 		return false
+	case likeness > r.likeness:
+		return true
 	case r.likeness >= SameName:
 		return likeness == r.likeness && NameOf(other.Main) == NameOf(r.is.Main)
 	}
@@ -185,7 +211,7 @@ func (r replacement) resembles(other *guest.Config) bool {
 
 func (r replacement) changesOnlyDisks() bool {
 	return !slices.ContainsFunc(changedKeys(r.was, r.is), func(key string) bool {
-		return !guest.IsVolume(r.Kind, key) && !strings.HasPrefix(key, "unused") && key != "boot"
+		return !isDiskKey(r.Kind, key) && key != "boot"
 	})
 }
 
