@@ -527,3 +527,23 @@ func TestRecoveryLeavesAGuestThatRunsOnItsMigrationTarget(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestAMigrationTargetIsFencedBeforeItsGuestIsRecovered(t *testing.T) {
+	w := newWorld(5, ha.DefaultSettings)
+	w.add("vm:1", "n3", nil)
+	w.rounds(3)
+	w.disconnect("n2")
+	w.disconnect("n3")
+	w.fenceable["n3"] = true
+	w.runsOn = map[string]string{"vm:1": "n2"}
+	for range 20 {
+		if w.round(); len(w.outcome.Changes) > 0 {
+			t.Fatalf("got the changes %v, want none while n2 has its lock", w.outcome.Changes)
+		}
+	}
+	w.fenceable["n2"] = true
+	w.round()
+	if got, want := w.outcome.Changes, []Change{Steal{"vm:1", "n2", "n1", false, "n2"}}; !slices.Equal(got, want) {
+		t.Errorf("got the changes %v, want %v", got, want)
+	}
+}

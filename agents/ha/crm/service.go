@@ -335,7 +335,7 @@ func (r *round) recover(t task) {
 		return
 	}
 	old := t.s.Node
-	if node := r.hands.RunsOn(t.sid); node != old && r.online(node) {
+	if node := r.hands.RunsOn(t.sid); node != old && r.status.Nodes[node] != "" { // if that is offline too, it is fenced next
 		r.log.Info("service '%s' has left the fenced node '%s' and runs on node '%s'", t.sid, old, node)
 		r.continueOn(t, node)
 		return
