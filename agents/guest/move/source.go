@@ -24,13 +24,14 @@ import (
 
 // What a task notes in its file.
 const (
-	keySession = "session"   // the parameter by which the other node's task is found
-	keyMoved   = "moved"     // pairs OLD NEW of volumes
-	keyRewrite = "rewrite"   // digest of the configuration with the new ones
-	keyAhead   = "ahead"     // volumes that may have the snapshot aheadState
-	keyRan     = "ran"       // the guest ran before
-	keyFrom    = "file-node" // in whose directory the configuration was at the start
-	keyByFile  = "by-file"   // the other node has an older release, and the rename of the configuration decides
+	keySession = "session"      // the parameter by which the other node's task is found
+	keyMoved   = "moved"        // pairs OLD NEW of volumes
+	keyRewrite = "rewrite"      // digest of the configuration with the new ones
+	keyAhead   = "ahead"        // volumes that may have the snapshot aheadState
+	keyRan     = "ran"          // the guest ran before
+	keyFrom    = "file-node"    // in whose directory the configuration was at the start
+	keyByFile  = "by-file"      // the other node has an older release, and the rename of the configuration decides
+	keyHanding = "handing-over" // the guest may belong to the target from now on
 )
 
 // Waits of the node that sends a guest.
@@ -254,6 +255,9 @@ func (m *Move) commit(ctx context.Context) error {
 		return err
 	}
 	if err := m.noteDeparture(ctx, there.Replicas); err != nil {
+		return err
+	}
+	if err := m.Keep(keyHanding, "1"); err != nil {
 		return err
 	}
 	if there.Holders {

@@ -3,7 +3,6 @@ package move
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -48,46 +47,50 @@ func (j transfer) repairMigrate(ctx context.Context) error {
 	switch {
 	case err != nil || j.Text(keySession) == "": // without one, nothing was begun
 		return err
-	case c == nil:
-		return errors.Join(j.stayWithoutFile(ctx), j.trashLeftVolumes(ctx))
+	case c == nil && j.Text(keyHanding) == "":
+		return j.stayWithoutFile(ctx)
 	case node == j.Text("target"):
 		return j.leave(ctx, node)
 	case node != j.Node:
-		j.warnOfKeptVolumes(ctx, node)
-		return nil
+		return j.cleanUpLate(ctx)
 	case c.Main.Get("lock") != guestkit.LockMigrate:
 		return nil
 	}
 	return j.stay(ctx)
 }
 
-// trashLeftVolumes puts the disks that this node has sent into the trash, for a guest that is gone.
-// Otherwise the next guest with its VMID would find them.
-func (j transfer) trashLeftVolumes(ctx context.Context) error {
-	for volume := range j.pairs() {
+// cleanUpLate cleans up after a guest that is gone or on a third node by now. Nothing proves that its
+// data is elsewhere, so its disks are not freed. They go to the trash, where the next guest with the
+// VMID does not find them.
+func (j transfer) cleanUpLate(ctx context.Context) error {
+	if j.Text(keyHanding) == "" {
+		return nil
+	}
+	if err := j.releaseGuest(ctx); err != nil {
+		return err
+	}
+	r, err := replica.Read(view.Dir(j.Tree), j.VMID)
+	if err != nil {
+		return err
+	}
+	for _, volume := range slices.Sorted(maps.Keys(j.pairs())) {
 		isNamed, err := j.Named(ctx, volume)
 		if err != nil {
 			return err
 		}
-		if isGone, _ := j.IsGone(ctx, volume); isGone || isNamed || trash.OwnerOf(volume) == 0 || guest.IsCloudInit(volume) {
+		if isGone, _ := j.IsGone(ctx, volume); isGone || isNamed {
 			continue
 		}
-		j.Log.Printf("%s no longer exists; its volume '%s' on node '%s' goes to the trash", j.name(), volume, j.Node)
+		if mayBeCopy := r.Node != ""; mayBeCopy || trash.OwnerOf(volume) == 0 || guest.IsCloudInit(volume) {
+			j.Log.Warnf("volume '%s' is kept on node '%s'", volume, j.Node)
+			continue
+		}
+		j.Log.Printf("volume '%s' on node '%s' goes to the trash", volume, j.Node)
 		if err := j.Catalog.AddToTrash(ctx, volume, user.Root); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// warnOfKeptVolumes lists what this node still has of a guest that is on a third node now. The volumes
-// are not freed, because nothing proves that the guest got there with their data.
-func (j transfer) warnOfKeptVolumes(ctx context.Context, node string) {
-	for _, volume := range slices.Sorted(maps.Keys(j.pairs())) {
-		if isGone, _ := j.IsGone(ctx, volume); !isGone {
-			j.Log.Warnf("%s is on node '%s' now; its volume '%s' is kept on node '%s'", j.name(), node, volume, j.Node)
-		}
-	}
 }
 
 // isMigratingFrom reports whether a node has begun a migration of the guest and not ended it. The
@@ -210,10 +213,7 @@ func (j transfer) completeHandOver(ctx context.Context, target string) error {
 
 // cleanUpSource removes the process and the volumes that a migrated guest has left on this node.
 func (j transfer) cleanUpSource(ctx context.Context) error {
-	if err := j.guests.Discard(ctx, j.VMID); err != nil {
-		return err
-	}
-	if err := holder.Release(ctx, j.Tree, j.VMID, j.Node); err != nil { // if the other node keeps no records
+	if err := j.releaseGuest(ctx); err != nil {
 		return err
 	}
 	r, err := replica.Read(view.Dir(j.Tree), j.VMID)
@@ -230,4 +230,12 @@ func (j transfer) cleanUpSource(ctx context.Context) error {
 		j.Log.Printf("%s", err)
 	}
 	return nil
+}
+
+// releaseGuest ends the process that a migrated guest has left here, and removes a holder record that names this node.
+func (j transfer) releaseGuest(ctx context.Context) error {
+	if err := j.guests.Discard(ctx, j.VMID); err != nil {
+		return err
+	}
+	return holder.Release(ctx, j.Tree, j.VMID, j.Node)
 }

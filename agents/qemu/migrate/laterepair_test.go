@@ -14,6 +14,7 @@ import (
 
 	"etcpve/agents/kit/task"
 	"etcpve/agents/qemu/verbs"
+	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/trash"
 )
 
@@ -112,39 +113,34 @@ func TestANodeReceivesAVMOnlyAfterItsOwnMigrationHasEnded(t *testing.T) {
 	c.status(1, "running")
 }
 
-func TestALateRepairReportsTheVolumesOfAVMOnAThirdNode(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t)
-	volume := c.volume("local", "raw", "one")
-	c.must(os.MkdirAll(filepath.Join(c.dir, "nodes/n3/qemu-server"), 0o755))
-	c.write(1, "nodes/n3/qemu-server/100.conf", idle+"scsi0: "+volume+"\n")
-	got := c.repairMigrationThatSent(volume)
-	if want := "'" + volume + "' is kept on node 'n1'"; !strings.Contains(got, want) {
-		c.Errorf("the log is\n%s\nwant %q", got, want)
-	}
-	c.holds(1, volume, "one")
-}
+func TestALateRepairCleansUpAfterAVMThatIsGoneOrOnAThirdNode(t *testing.T) {
+	for name, path := range map[string]string{"gone": "nodes/n3/100.conf", "on a third node": "nodes/n3/qemu-server/100.conf"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t)
+			volume := c.volume("local", "raw", "one")
+			c.vm("scsi0: " + volume)
+			c.do(1, verbs.Start)
+			c.halt(1, syscall.SIGKILL)
+			c.must(os.MkdirAll(filepath.Join(c.dir, "nodes/n3/qemu-server"), 0o755))
+			c.must(os.Rename(filepath.Join(c.dir, "nodes/n1/qemu-server/100.conf"), filepath.Join(c.dir, path)))
+			if name != "gone" {
+				c.write(1, holding.Path(100), "node: n3\nkind: qemu\nstate: running\n")
+			}
 
-func TestALateRepairPutsTheVolumesOfADestroyedVMIntoTheTrash(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t)
-	volume := c.volume("local", "raw", "one")
-	log := c.repairMigrationThatSent(volume)
-	if entries, err := trash.Dir(t.Context(), c.tree(1)).Holding(volume, "n1"); err != nil || len(entries) != 1 {
-		c.Errorf("the trash has %v (%v), want one entry for %s; the log is\n%s", entries, err, volume, log)
+			// This is the file of a task that was killed at the hand-over.
+			const killed = "UPID:n1:003FFFFF:00000001:00000001:" + Migrate + ":100:root@pam:"
+			notes := []string{"target", "n2", "session", "first", "ran", "1", "handing-over", "1", "moved", volume + " " + volume}
+			c.write(1, filepath.Join(task.Dir("n1"), killed), requestOf(Migrate, notes).String())
+			c.spawn(1)
+			c.awaitEnd(1, Migrate)
+			if runs, err := c.place(1).Running(t.Context(), 100); runs || err != nil {
+				t.Errorf("the old QEMU runs: %t, %v; want it ended", runs, err)
+			}
+			if entries, err := trash.Dir(t.Context(), c.tree(1)).Holding(volume, "n1"); err != nil || len(entries) != 1 {
+				t.Errorf("the trash has %v (%v), want one entry for %s", entries, err, volume)
+			}
+			c.holds(1, volume, "one")
+		})
 	}
-	c.holds(1, volume, "one")
-}
-
-// repairMigrationThatSent writes the file of a task on n1 that was killed at the hand-over, and returns the log of its repair.
-func (c *cluster) repairMigrationThatSent(volume string) string {
-	c.Helper()
-	const killed = "UPID:n1:003FFFFF:00000001:00000001:" + Migrate + ":100:root@pam:"
-	c.write(1, filepath.Join(task.Dir("n1"), killed), requestOf(Migrate, []string{"target", "n2", "session", "first", "moved", volume + " " + volume}).String())
-	c.awaitEnd(1, Migrate)
-	f, err := task.Named(c.tree(1), "n1", killed)
-	c.must(err)
-	log, err := task.ReadLog(filepath.Join(c.place(1).RunDir, "tasks"), f.UPID)
-	c.must(err)
-	return log
 }
