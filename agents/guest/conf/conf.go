@@ -206,7 +206,7 @@ func (f Files) Create(ctx context.Context, c *guest.Config) error {
 		text, err = c.Encode()
 	}
 	if err == nil {
-		err = f.make(ctx, f.Path(c.VMID), text)
+		err = f.WithLock(ctx, c.VMID, func(held Files) error { return held.make(ctx, f.Path(c.VMID), text) })
 	}
 	if err == nil {
 		err = f.ForgetVolumes(ctx, c.VMID)

@@ -117,3 +117,17 @@ func TestALockIsWaitedForAsLongAsAsked(t *testing.T) {
 	}
 	release()
 }
+
+func TestOnlyOneTaskOfANodeCreatesAGuestAtATime(t *testing.T) {
+	f := newFiles(t, "memory: 32\n")
+	f.Locks, f.LockWait = t.TempDir(), 20*time.Millisecond
+	c := guest.New(f.Kind, 101)
+	c.Main.Set("lock", "create")
+	unlock, err := f.Lock(t.Context(), 101)
+	must(t, err)
+	if err := f.Create(t.Context(), c); err == nil {
+		t.Error("Create succeeded while another task had the guest's lock, want an error")
+	}
+	unlock()
+	must(t, f.Create(t.Context(), c)) // so the first call has left no file
+}

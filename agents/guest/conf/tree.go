@@ -91,8 +91,12 @@ func (f Files) Remove(ctx context.Context, path string) error {
 }
 
 // make writes a file that must not be there yet. An attempt that pmxcfs did not answer may have created
-// the file. A restarted pmxcfs may learn of that only with the next attempt.
+// the file. A restarted pmxcfs may learn of that only with the next attempt. The caller holds the
+// guest's lock, because another task would write the same content.
 func (f Files) make(ctx context.Context, path, content string) error {
+	if _, err := f.Read(ctx, path); !errors.Is(err, os.ErrNotExist) {
+		return cmp.Or(err, os.ErrExist)
+	}
 	path = filepath.Join(f.Tree, path)
 	mayBeOurs := false
 	attempt := func() error {
