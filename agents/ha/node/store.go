@@ -319,7 +319,7 @@ type lrmStore struct {
 	announce func(mine []string) // gets this node's services whenever they were read; may be nil
 }
 
-// Status reads ha/manager_status, and notes the services of this node.
+// Status reads ha/manager_status, and notes the services that may run on this node.
 func (s *lrmStore) Status() (ha.ManagerStatus, error) {
 	status, err := readMounted(s.cluster, s.files.Status)
 	if err != nil {
@@ -328,7 +328,7 @@ func (s *lrmStore) Status() (ha.ManagerStatus, error) {
 	s.format = status.Format
 	var mine []string
 	for _, sid := range status.SIDs() {
-		if status.Services[sid].Node == s.node {
+		if mayRunOn(status.Services[sid], s.node) {
 			mine = append(mine, sid)
 		}
 	}
@@ -336,6 +336,12 @@ func (s *lrmStore) Status() (ha.ManagerStatus, error) {
 		s.announce(mine)
 	}
 	return status, nil
+}
+
+// mayRunOn reports whether the guest of a service may run on a node. A service that waits for a fence
+// has lost the target of its migration, so it may be anywhere.
+func mayRunOn(s *ha.Service, node string) bool {
+	return s.Node == node || s.Target == node || s.State == ha.Fence
 }
 
 // Resources reads what is configured. The master logs mistakes.

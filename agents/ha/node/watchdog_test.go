@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"etcpve/agents/guest/kinds"
+	"etcpve/agents/ha/files"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/statefile"
 )
@@ -32,5 +33,18 @@ func TestFencingWithADamagedListKillsAllGuests(t *testing.T) {
 	var list guarded
 	if err := statefile.Load(o.guardedFile(), guardedFormat, &list); err != nil || !slices.Equal(list.Services, []string{"vm:100"}) {
 		t.Errorf("after the next round the list is %v, %v, want vm:100", list, err)
+	}
+}
+
+func TestFencingCoversGuestsThatMayHaveMigratedHere(t *testing.T) {
+	tree := plant(t, map[string]string{".members": `{"nodename":"n1"}`, files.Status: `{"service_status": {
+		"vm:100": {"node": "n1", "state": "started"}, "vm:101": {"node": "n2", "state": "migrate", "target": "n1"},
+		"vm:102": {"node": "n3", "state": "fence"}, "vm:103": {"node": "n2", "state": "started"}}}`})
+	var got []string
+	s := lrmStore{cluster: storeOf(t, tree).cluster, announce: func(services []string) { got = services }}
+	s.node = "n1"
+	_, err := s.Status()
+	if want := []string{"vm:100", "vm:101", "vm:102"}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %v, %v, want %v", got, err, want)
 	}
 }
