@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -63,19 +62,16 @@ func (c Catalog) Remove(ctx context.Context, volume, user string) error {
 }
 
 // MoveToTrash lists a guest's disk in the trash if trash-days is set, and reports whether the disk is
-// to be kept, for that reason or for a deleted guest. Cloud-init drives and saved memory have fixed
-// names that are needed again, and get no entry.
+// to be kept for that reason. Cloud-init drives and saved memory have fixed names that are needed
+// again, and get no entry.
 func (c Catalog) MoveToTrash(ctx context.Context, volume, user string) (kept bool, err error) {
 	if guest.IsCloudInit(volume) { // a deleted guest with the VMID may need the same drive
 		return c.IsInTrash(volume), nil
 	}
 	days, err := trash.Dir(ctx, c.Tree).Days()
 	owner := trash.OwnerOf(volume)
-	if err != nil || owner == 0 || strings.Contains(volume, "-state-") {
+	if err != nil || days == 0 || owner == 0 || strings.Contains(volume, "-state-") {
 		return false, err
-	}
-	if days == 0 {
-		return c.isOfDeletedGuest(volume)
 	}
 	if err := c.guard(ctx, volume, Delete); err != nil || c.IsInTrash(volume) {
 		return true, err
@@ -84,16 +80,6 @@ func (c Catalog) MoveToTrash(ctx context.Context, volume, user string) (kept boo
 		return false, nil
 	}
 	return true, c.AddToTrash(ctx, volume, user)
-}
-
-// isOfDeletedGuest reports whether a guest in the trash needs a volume to return.
-func (c Catalog) isOfDeletedGuest(volume string) (bool, error) {
-	at, err := c.Locate(volume)
-	if err != nil {
-		return false, nil // the removal deals with an unknown storage
-	}
-	entries, err := c.InTrash(at)
-	return slices.ContainsFunc(entries, func(e trash.Entry) bool { return e.Reason == trash.Removed || e.Reason == trash.Destroyed }), err
 }
 
 // AddToTrash gives a guest's volume on this node an entry of its own.

@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
+	"etcpve/cfs/format/trash"
 	"etcpve/cfs/format/upid"
 	"etcpve/cfs/layout"
 )
@@ -152,10 +153,24 @@ func (j Job) User() string {
 }
 
 func (j Job) moveToTrash(ctx context.Context, volume string) (kept bool, err error) {
-	if kept, err = j.Catalog.For(j.VMID).MoveToTrash(ctx, volume, j.User()); kept && err == nil {
+	kept, err = j.Catalog.For(j.VMID).MoveToTrash(ctx, volume, j.User())
+	if !kept && err == nil {
+		kept, err = j.isOfDeletedGuest(volume)
+	}
+	if kept && err == nil {
 		j.Log.Printf("volume '%s' is in the trash", volume)
 	}
 	return kept, err
+}
+
+// isOfDeletedGuest reports whether a guest in the trash needs a volume to return.
+func (j Job) isOfDeletedGuest(volume string) (bool, error) {
+	at, err := j.Catalog.Locate(volume)
+	if err != nil {
+		return false, nil // the removal deals with an unknown storage
+	}
+	entries, err := j.Catalog.InTrash(at)
+	return slices.ContainsFunc(entries, func(e trash.Entry) bool { return e.Reason == trash.Removed || e.Reason == trash.Destroyed }), err
 }
 
 // Named reports whether a guest of the cluster names a volume, under whatever spelling, another
