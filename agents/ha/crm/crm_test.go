@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"etcpve/agents/ha"
@@ -19,6 +20,7 @@ type world struct {
 	fenceable map[string]bool
 	locked    map[string]string
 	runsOn    map[string]string
+	holderErr error
 	uids      int
 }
 
@@ -31,7 +33,7 @@ func (w *world) AgentLock(node string) ha.Grip {
 
 func (w *world) GuestLock(sid string) string { return w.locked[sid] }
 
-func (w *world) RunsOn(sid string) string { return w.runsOn[sid] }
+func (w *world) RunsOn(sid string) (string, error) { return w.runsOn[sid], w.holderErr }
 
 func (w *world) NewUID() string {
 	w.uids++
@@ -544,6 +546,24 @@ func TestAMigrationTargetIsFencedBeforeItsGuestIsRecovered(t *testing.T) {
 	w.fenceable["n2"] = true
 	w.round()
 	if got, want := w.outcome.Changes, []Change{Steal{"vm:1", "n2", "n1", false, "n2"}}; !slices.Equal(got, want) {
+		t.Errorf("got the changes %v, want %v", got, want)
+	}
+}
+
+func TestRecoveryWaitsForAnUnreadableHolderRecord(t *testing.T) {
+	w := newWorld(3, ha.DefaultSettings)
+	w.add("vm:1", "n3", nil)
+	w.rounds(3)
+	w.disconnect("n3")
+	w.fenceable["n3"], w.holderErr = true, syscall.EIO
+	for range 20 {
+		if w.round(); len(w.outcome.Changes) > 0 {
+			t.Fatalf("got the changes %v, want none while the guest may run anywhere", w.outcome.Changes)
+		}
+	}
+	w.holderErr = nil
+	w.round()
+	if got, want := w.outcome.Changes, []Change{Steal{"vm:1", "n3", "n1", false, "n3"}}; !slices.Equal(got, want) {
 		t.Errorf("got the changes %v, want %v", got, want)
 	}
 }

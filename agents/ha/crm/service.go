@@ -335,9 +335,14 @@ func (r *round) recover(t task) {
 		return
 	}
 	old := t.s.Node
-	if node := r.hands.RunsOn(t.sid); node != old && r.status.Nodes[node] != "" { // if that is offline too, it is fenced next
-		r.log.Info("service '%s' has left the fenced node '%s' and runs on node '%s'", t.sid, old, node)
-		r.continueOn(t, node)
+	holder, err := r.hands.RunsOn(t.sid)
+	if err != nil {
+		r.log.Err("recovery of service '%s' waits, because its holder record cannot be read: %v", t.sid, err)
+		return
+	}
+	if holder != old && r.status.Nodes[holder] != "" { // if that is offline too, it is fenced next
+		r.log.Info("service '%s' has left the fenced node '%s' and runs on node '%s'", t.sid, old, holder)
+		r.continueOn(t, holder)
 		return
 	}
 	node := r.choose(t, bestScore)

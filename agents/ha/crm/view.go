@@ -49,7 +49,7 @@ type Hands interface {
 	// GuestLock returns the kind of the configuration lock of a guest, or "".
 	GuestLock(sid string) string
 	// RunsOn returns the node whose holder record says that it runs a guest, or "".
-	RunsOn(sid string) string
+	RunsOn(sid string) (string, error)
 	// NewUID returns a string never returned before.
 	NewUID() string
 }

@@ -123,16 +123,16 @@ func (s crmStore) GuestLock(sid string) string {
 }
 
 // RunsOn returns the node whose holder record says that it runs a guest, or "".
-func (s crmStore) RunsOn(sid string) string {
+func (s crmStore) RunsOn(sid string) (string, error) {
 	g, err := guestOf(sid, s.node)
 	if err != nil {
-		return ""
+		return "", err
 	}
 	held, err := holding.Read(view.Dir(s.files.Root), g.VMID)
 	if err != nil || !held.Runs() || held.RunsAs != 0 || held.Kind != g.Kind {
-		return ""
+		return "", err
 	}
-	return held.Node
+	return held.Node, nil
 }
 
 // NewUID returns a random string.
@@ -339,9 +339,9 @@ func (s *lrmStore) Status() (ha.ManagerStatus, error) {
 }
 
 // mayRunOn reports whether the guest of a service may run on a node. A service that waits for a fence
-// has lost the target of its migration, so it may be anywhere.
+// or for its recovery has lost the target of its migration, so it may be anywhere.
 func mayRunOn(s *ha.Service, node string) bool {
-	return s.Node == node || s.Target == node || s.State == ha.Fence
+	return s.Node == node || s.Target == node || s.State == ha.Fence || s.State == ha.Recovery
 }
 
 // Resources reads what is configured. The master logs mistakes.

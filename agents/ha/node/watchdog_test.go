@@ -39,12 +39,13 @@ func TestFencingWithADamagedListKillsAllGuests(t *testing.T) {
 func TestFencingCoversGuestsThatMayHaveMigratedHere(t *testing.T) {
 	tree := plant(t, map[string]string{".members": `{"nodename":"n1"}`, files.Status: `{"service_status": {
 		"vm:100": {"node": "n1", "state": "started"}, "vm:101": {"node": "n2", "state": "migrate", "target": "n1"},
-		"vm:102": {"node": "n3", "state": "fence"}, "vm:103": {"node": "n2", "state": "started"}}}`})
+		"vm:102": {"node": "n3", "state": "fence"}, "vm:103": {"node": "n2", "state": "started"},
+		"vm:104": {"node": "n3", "state": "recovery"}}}`})
 	var got []string
 	s := lrmStore{cluster: storeOf(t, tree).cluster, announce: func(services []string) { got = services }}
 	s.node = "n1"
 	_, err := s.Status()
-	if want := []string{"vm:100", "vm:101", "vm:102"}; err != nil || !slices.Equal(got, want) {
+	if want := []string{"vm:100", "vm:101", "vm:102", "vm:104"}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %v, %v, want %v", got, err, want)
 	}
 }

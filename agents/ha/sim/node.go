@@ -175,7 +175,7 @@ func (d nodeAccess) AgentLock(node string) ha.Grip { return d.Try(ha.AgentLock(n
 func (d nodeAccess) GuestLock(sid string) string { return d.cluster.guestLocks[sid] }
 
 // RunsOn knows no node, because the simulation has no holder records.
-func (nodeAccess) RunsOn(string) string { return "" }
+func (nodeAccess) RunsOn(string) (string, error) { return "", nil }
 
 func (d nodeAccess) NewUID() string {
 	d.cluster.uids++
