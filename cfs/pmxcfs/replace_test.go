@@ -45,6 +45,8 @@ func TestAGuestsFileDoesNotReplaceOneWithOtherAccess(t *testing.T) {
 		"known only by its disk":       `sed '/^net0/d; s/ct201/shop/' lxc/201.conf > $SCRATCH/x; refused '' cp $SCRATCH/x lxc/200.conf`,
 		"a directory that a third mounts": `echo mp0: /srv,mp=/srv | tee lxc/199.conf >> lxc/201.conf; echo acl:1:/vms/199:alice@pve:PVEVMUser: >> user.cfg
 			refused '' cp lxc/20{1,0}.conf`,
+		"a restored backup over a locked guest": `sed s,200/vm-200,201/vm-201, lxc/200.conf | tee $SCRATCH/201.conf > lxc/201.conf
+			echo 'lock: backup' | tee -a $SCRATCH/200.conf >> lxc/200.conf` + move + `grep -q 'is locked' .rejected`,
 		"a detached disk":          `sed -i s/^rootfs/unused0/ lxc/201.conf; refused '' cp lxc/20{1,0}.conf`,
 		"while it is being cloned": withoutGrant + `rm lxc/200.conf; echo 'lock: create' | tee $SCRATCH/200.conf > lxc/200.conf` + move + `refused '' cp lxc/20{1,0}.conf`,
 		"a pool":                   withoutGrant + `echo pool:web::200:: >> user.cfg` + move + `grep -q 'their pools differ' .rejected`,

@@ -19,14 +19,19 @@ func (b Bin) CheckReplacement(a Arrival, current []byte) error {
 	if !found {
 		return nil
 	}
+	c, _ := guest.Parse(a.Kind, a.VMID, string(current))
+	isMoved := other.configPath() == a.From // any other save may be that of the task that has the lock
+	if other.isRestored && (!isMoved || !c.Main.Has("lock")) {
+		return nil
+	}
 	if other.VMID == a.VMID {
 		return fmt.Errorf("this is the file of an earlier guest %d, which is in the trash as %s; "+
 			"to restore it, first remove or rename the file of the present guest in a change of its own", a.VMID, other.Name)
 	}
-	if c, _ := guest.Parse(a.Kind, a.VMID, string(current)); c.Main.Has("lock") {
+	if c.Main.Has("lock") {
 		return fmt.Errorf("the file of guest %d must not replace that of guest %d, which is locked (%s)", other.VMID, a.VMID, c.Main.Get("lock"))
 	}
-	ofOther, e1 := b.accessOf(other)
+	ofOther, e1 := b.accessOf(other.knownGuest)
 	ofReplaced, e2 := b.accessOf(existingGuest(a.Guest))
 	if err := errors.Join(e1, e2); err != nil {
 		return err

@@ -57,9 +57,15 @@ type replacement struct {
 	kept     []string // those that both files have under the same key
 }
 
+// An otherGuest is a guest whose file replaces that of another guest.
+type otherGuest struct {
+	knownGuest
+	isRestored bool // it looks like a restored backup of the replaced guest, and has no other users
+}
+
 // findOtherGuest returns the guest whose file an arrival is, unless that is the guest with the
-// content current or a copy of it.
-func (b Bin) findOtherGuest(a Arrival, current []byte) (other knownGuest, found bool) {
+// content current or an edited copy of it.
+func (b Bin) findOtherGuest(a Arrival, current []byte) (other otherGuest, found bool) {
 	if a.From == "" && !addsVolumeLine(a, current) {
 		return other, false
 	}
@@ -68,10 +74,8 @@ func (b Bin) findOtherGuest(a Arrival, current []byte) (other knownGuest, found 
 	if isEmpty || r.isEditedCopy() {
 		return other, false
 	}
-	other, found = b.findSource(r)
-	if found && r.mayBeRestored() && !b.hasOtherUsers(other, existingGuest(a.Guest)) {
-		return other, false
-	}
+	other.knownGuest, found = b.findSource(r)
+	other.isRestored = found && r.mayBeRestored() && !b.hasOtherUsers(other.knownGuest, existingGuest(a.Guest))
 	return other, found
 }
 
