@@ -11,7 +11,7 @@ import (
 
 // RunsOn returns the node that runs a guest of this kind by its holder record, or "".
 func (n Node) RunsOn(vmid uint32) string {
-	if r, _ := holding.Read(files.Dir(n.Tree), vmid); r.Runs() && r.RunsAs == 0 && r.Kind == n.Kind { // else the file decides
+	if r, _ := holding.Read(files.Dir(n.Tree), vmid); r.Runs() && r.Holds(n.Kind) { // else the file decides
 		return r.Node
 	}
 	return ""

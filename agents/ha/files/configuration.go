@@ -35,7 +35,7 @@ func (t Tree) Homes() (func(sid string) string, error) {
 		}
 		kind, id, _ := strings.Cut(sid, ":")
 		vmid, _ := layout.ParseVMID(id)
-		if r, _ := holding.Read(v, vmid); r.Node != "" && r.RunsAs == 0 && r.Kind == kinds[kind] {
+		if r, _ := holding.Read(v, vmid); r.Holds(kinds[kind]) {
 			return r.Node
 		}
 		return node

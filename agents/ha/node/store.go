@@ -22,6 +22,7 @@ import (
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
 )
 
 // version is what nodes are known by to the conversion of groups: all nodes that
@@ -124,12 +125,9 @@ func (s crmStore) GuestLock(sid string) string {
 
 // RunsOn returns the node whose holder record says that it runs a guest, or "".
 func (s crmStore) RunsOn(sid string) (string, error) {
-	g, err := guestOf(sid, s.node)
-	if err != nil {
-		return "", err
-	}
-	held, err := holding.Read(view.Dir(s.files.Root), g.VMID)
-	if err != nil || !held.Runs() || held.RunsAs != 0 || held.Kind != g.Kind {
+	vmid, _ := layout.ParseVMID(idOf(sid)) // an invalid VMID has no record
+	held, err := holding.Read(view.Dir(s.files.Root), vmid)
+	if err != nil || !held.Runs() || !held.Holds(stacks[ha.TypeOf(sid)]) {
 		return "", err
 	}
 	return held.Node, nil

@@ -67,6 +67,9 @@ func (r Record) Runs() bool { return r.Node != "" && r.State != Stopped }
 // IsHeldBy reports whether a node holds the guest under this very VMID.
 func (r Record) IsHeldBy(node string) bool { return r.Node == node && r.RunsAs == 0 }
 
+// Holds reports whether some node holds a guest of a kind under this very VMID.
+func (r Record) Holds(kind layout.Kind) bool { return r.Node != "" && r.RunsAs == 0 && r.Kind == kind }
+
 // IsElsewhere reports whether the guest is held by another node, or under another VMID.
 func (r Record) IsElsewhere(node string) bool { return r.Node != "" && !r.IsHeldBy(node) }
 
