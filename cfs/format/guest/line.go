@@ -167,3 +167,16 @@ func (n sectionName) header(kind layout.Kind) string {
 	}
 	return "[" + n.name + "]"
 }
+
+// LacksLine reports whether a text lacks a line that another text has under one of some keys.
+func LacksLine(text, other string, isWanted func(key string) bool) bool {
+	for line := range strings.Lines(other) {
+		if strings.HasPrefix(text, line) || strings.Contains(text, "\n"+line) {
+			continue
+		}
+		if key, _, _ := strings.Cut(line, ":"); isWanted(strings.ToLower(strings.TrimSpace(key))) {
+			return true
+		}
+	}
+	return false
+}

@@ -22,14 +22,14 @@ var identifyingKeys = []string{"hostname", "name", "smbios1", "vmgenid"}
 func mayLoseFacts(kind layout.Kind, current, saved string) bool {
 	mayBeGone := func(key string) bool { return key == "lock" || guest.IsVolume(kind, key) }
 	if added, isAppended := strings.CutPrefix(saved, current); isAppended && strings.HasSuffix(current, "\n") && !strings.Contains(added, "[") {
-		return lacksLine("", added, mayBeGone)
+		return guest.LacksLine("", added, mayBeGone)
 	}
 	current, sections := cutSections(current)
 	saved, savedSections := cutSections(saved)
 	if sections != savedSections || strings.Contains(current, "[") || strings.Contains(saved, "[") || strings.Contains(saved, "vmstate:") {
 		return true
 	}
-	return lacksLine(current, saved, func(key string) bool { return mayBeGone(key) || key == "parent" }) || lacksLine(saved, current, func(key string) bool {
+	return guest.LacksLine(current, saved, func(key string) bool { return mayBeGone(key) || key == "parent" }) || guest.LacksLine(saved, current, func(key string) bool {
 		p := guest.Keys(kind)[key]
 		return p != nil && p.ProductOwned || mayBeGone(key) || strings.HasPrefix(key, "unused") || slices.Contains(identifyingKeys, key)
 	})
@@ -41,19 +41,6 @@ func cutSections(content string) (settings, sections string) {
 		return content[:i+1], content[i+1:]
 	}
 	return content, ""
-}
-
-// lacksLine reports whether a text lacks a line that another text has under one of some keys.
-func lacksLine(text, other string, isWanted func(key string) bool) bool {
-	for line := range strings.Lines(other) {
-		if strings.HasPrefix(text, line) || strings.Contains(text, "\n"+line) {
-			continue
-		}
-		if key, _, _ := strings.Cut(line, ":"); isWanted(strings.ToLower(strings.TrimSpace(key))) {
-			return true
-		}
-	}
-	return false
 }
 
 // A guestSave puts the product's facts back into the file of a guest.

@@ -1,7 +1,6 @@
 package trash
 
 import (
-	"bytes"
 	"iter"
 	"math"
 	"slices"
@@ -81,14 +80,8 @@ func (b Bin) findOtherGuest(a Arrival, current []byte) (other otherGuest, found 
 
 // addsVolumeLine spares most saves the parsing.
 func addsVolumeLine(a Arrival, current []byte) bool {
-	settings, _, _ := bytes.Cut(a.Config, []byte("\n["))
-	for line := range bytes.Lines(bytes.TrimPrefix(settings, []byte("\ufeff"))) {
-		key, _, _ := bytes.Cut(line, []byte(":"))
-		if isDiskKey(a.Kind, string(bytes.TrimSpace(key))) && !bytes.Contains(current, line) {
-			return true
-		}
-	}
-	return false
+	settings, _, _ := strings.Cut(strings.TrimPrefix(string(a.Config), "\ufeff"), "\n[")
+	return guest.LacksLine(string(current), settings, func(key string) bool { return isDiskKey(a.Kind, key) })
 }
 
 func newReplacement(a Arrival, current []byte) replacement {
