@@ -170,12 +170,8 @@ func (j transfer) where(ctx context.Context) (node string, c *guest.Config, err 
 // any more. All are tried.
 func (j transfer) free(ctx context.Context, volumes []string) (failures error) {
 	for _, volume := range volumes {
-		named, err := j.Named(ctx, volume)
-		if err != nil || named {
+		if isLeftOver, err := j.isLeftOver(ctx, volume); !isLeftOver {
 			failures = errors.Join(failures, err)
-			continue
-		}
-		if isGone, _ := j.IsGone(ctx, volume); isGone { // the removal reports a storage that fails
 			continue
 		}
 		j.Log.Printf("removing volume '%s' on node '%s'", volume, j.Node)
@@ -184,6 +180,15 @@ func (j transfer) free(ctx context.Context, volumes []string) (failures error) {
 		}
 	}
 	return failures
+}
+
+// isLeftOver reports whether a volume is still on this node although no configuration names it.
+func (j transfer) isLeftOver(ctx context.Context, volume string) (bool, error) {
+	if isNamed, err := j.Named(ctx, volume); isNamed || err != nil {
+		return false, err
+	}
+	isGone, _ := j.IsGone(ctx, volume) // the removal reports a storage that fails
+	return !isGone, nil
 }
 
 // aboutVolume names a volume at the beginning of an error, once.

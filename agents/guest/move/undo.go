@@ -74,11 +74,11 @@ func (j transfer) cleanUpLate(ctx context.Context) error {
 		return err
 	}
 	for _, volume := range slices.Sorted(maps.Keys(j.pairs())) {
-		isNamed, err := j.Named(ctx, volume)
+		isLeftOver, err := j.isLeftOver(ctx, volume)
 		if err != nil {
 			return err
 		}
-		if isGone, _ := j.IsGone(ctx, volume); isGone || isNamed {
+		if !isLeftOver {
 			continue
 		}
 		if mayBeCopy := r.Node != ""; mayBeCopy || trash.OwnerOf(volume) == 0 || guest.IsCloudInit(volume) {

@@ -5,13 +5,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/qemu/verbs"
 	"etcpve/cfs/format/holding"
@@ -93,11 +93,9 @@ func TestANodeReceivesAVMOnlyAfterItsOwnMigrationHasEnded(t *testing.T) {
 	c.must(stalled.Start())
 	kill := sync.OnceFunc(func() { stalled.Process.Kill(); stalled.Wait() })
 	defer kill()
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", stalled.Process.Pid))
+	process, err := host.Proc.Find(stalled.Process.Pid)
 	c.must(err)
-	started, err := strconv.Atoi(strings.Fields(string(stat))[21])
-	c.must(err)
-	name := fmt.Sprintf("UPID:n1:%08X:%08X:%08X:%s:100:root@pam:", stalled.Process.Pid, started, time.Now().Unix(), Migrate)
+	name := fmt.Sprintf("UPID:n1:%08X:%08X:%08X:%s:100:root@pam:", process.PID, process.Start, time.Now().Unix(), Migrate)
 	c.write(1, filepath.Join(task.Dir("n1"), name), requestOf(Migrate, []string{"target", "n2", "session", "first", "ran", "1"}).String())
 
 	if _, err := c.task(2, Migrate, "target", "n1", "online", "1"); err == nil || !strings.Contains(err.Error(), "earlier migration") {
