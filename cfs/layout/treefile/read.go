@@ -13,7 +13,8 @@ var readBuffers = sync.Pool{New: func() any { return new(readBuffer) }}
 
 // readUnpolled is os.ReadFile with fewer system calls. Package os adds a file of FUSE to the network
 // poller, which wakes a second thread. It also asks for the size, for which pmxcfs renders a virtual
-// file once more.
+// file once more, and reads until it gets nothing, which costs a request too. A regular file has ended
+// when a read does not fill the buffer; that is not true of a pipe or a file in /proc.
 func readUnpolled(path string) ([]byte, error) {
 	fd, err := retryInterrupted(func() (int, error) { return syscall.Open(path, syscall.O_RDONLY|syscall.O_CLOEXEC, 0) })
 	if err != nil {
@@ -28,10 +29,10 @@ func readUnpolled(path string) ([]byte, error) {
 		if err != nil {
 			return content, &fs.PathError{Op: "read", Path: path, Err: err}
 		}
-		if n == 0 {
+		content = append(content, buffer[:n]...)
+		if n < len(buffer) {
 			return content, nil
 		}
-		content = append(content, buffer[:n]...)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ReadFile is os.ReadFile.
+// ReadFile is os.ReadFile for a regular file.
 func ReadFile(path string) ([]byte, error) { return get(path, readUnpolled) }
 
 // ReadDir is os.ReadDir.
