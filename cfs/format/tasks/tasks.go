@@ -37,21 +37,41 @@ type Type struct {
 	Internal bool
 }
 
-var table = sync.OnceValue(func() map[string]Type {
-	byName := map[string]Type{}
-	for _, t := range slices.Concat(vmTypes(), containerTypes(), guestTypes(), trashTypes(), copyTypes(), standbyTypes(), bulkTypes(), storageTypes(), backupTypes(), diskTypes(), nodeTypes(), cephDaemonTypes(), cephEditTypes()) {
-		byName[t.Name] = t
+// groups are the types by name. A group is built when a search first reaches it, because building all
+// would take a tenth of the time of "qm config".
+var groups = lazyGroups(vmTypes, guestTypes, containerTypes, trashTypes, copyTypes, standbyTypes, bulkTypes, storageTypes, backupTypes,
+	diskTypes, nodeTypes, cephDaemonTypes, cephEditTypes)
+
+func lazyGroups(builders ...func() []Type) (all []func() map[string]Type) {
+	for _, build := range builders {
+		all = append(all, sync.OnceValue(func() map[string]Type {
+			byName := map[string]Type{}
+			for _, t := range build() {
+				byName[t.Name] = t
+			}
+			return byName
+		}))
 	}
-	return byName
-})
+	return all
+}
 
 // Names returns the names of all types, sorted.
-func Names() []string { return slices.Sorted(maps.Keys(table())) }
+func Names() (names []string) {
+	for _, group := range groups {
+		names = slices.AppendSeq(names, maps.Keys(group()))
+	}
+	slices.Sort(names)
+	return names
+}
 
 // Find returns the type with a name.
 func Find(name string) (Type, bool) {
-	t, ok := table()[name]
-	return t, ok
+	for _, group := range groups {
+		if t, ok := group()[name]; ok {
+			return t, true
+		}
+	}
+	return Type{}, false
 }
 
 // Parameters returns the keys that a type shares with its method. The caller must not change

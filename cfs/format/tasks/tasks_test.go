@@ -14,6 +14,15 @@ func messages(content string, complete bool) string {
 	return strings.Join(all, "\n")
 }
 
+func TestNoNameIsInTwoGroups(t *testing.T) {
+	names := Names()
+	for i := 1; i < len(names); i++ {
+		if names[i] == names[i-1] {
+			t.Errorf("the type %s is defined twice", names[i])
+		}
+	}
+}
+
 func TestBadRequestsAreRefusedWithLineAndKey(t *testing.T) {
 	for content, want := range map[string]string{
 		"type: qmclone\nid: 100\nnewid: 101\nfull: ture\n":       "4:7: full: type check ('boolean') failed - got 'ture'",
