@@ -63,6 +63,12 @@ func (c *Cluster) Addresses(node string) (addresses []string, member bool) {
 	return addresses, ok
 }
 
+// IsMember implements peer.Directory.
+func (c *Cluster) IsMember(node string) bool {
+	_, ok := c.Definition().Node(node)
+	return ok
+}
+
 // A Link is one of the addresses of a node of a Report.
 type Link struct {
 	Number  int    `json:"number"`

@@ -135,6 +135,9 @@ type stranger struct{ home.Home }
 // Addresses implements peer.Directory.
 func (stranger) Addresses(string) ([]string, bool) { return nil, false }
 
+// IsMember implements peer.Directory.
+func (stranger) IsMember(string) bool { return false }
+
 // doorman returns who answers strangers.
 func (c *Cluster) doorman() peer.Doorman {
 	if c.config.Witness {

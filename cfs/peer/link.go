@@ -244,7 +244,7 @@ func (p *Peers) serve(ctx context.Context, conn *tls.Conn, from string) {
 		if err != nil {
 			return
 		}
-		if _, member := p.directory.Addresses(from); !member {
+		if !p.directory.IsMember(from) {
 			p.log.Info("stream of a removed node closed", "node", from)
 			return
 		}

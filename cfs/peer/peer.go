@@ -76,6 +76,8 @@ type Directory interface {
 	// first, and whether it is a member at all. It is asked at every connection, in
 	// both directions.
 	Addresses(node string) (addresses []string, member bool)
+	// IsMember is the second result of Addresses alone. It is asked for every message.
+	IsMember(node string) bool
 	// Identity returns the node's own certificate and the cluster's authority.
 	// It is asked at every handshake, so a renewed certificate is used at once.
 	Identity() (Identity, error)
@@ -239,7 +241,7 @@ func (p *Peers) Forget(node string) {
 // link returns the streams to a member, starting them at first use; nil if the
 // name is no member's or Run is not under way.
 func (p *Peers) link(to string) *link {
-	if _, member := p.directory.Addresses(to); !member || to == p.node {
+	if !p.directory.IsMember(to) || to == p.node {
 		return nil
 	}
 	p.mu.Lock()
@@ -313,7 +315,7 @@ func (p *Peers) welcome(ctx context.Context, raw net.Conn) (*tls.Conn, string, e
 			if from, err = identity.nodeOf(chain); err != nil {
 				return err
 			}
-			if _, member := p.directory.Addresses(from); !member {
+			if !p.directory.IsMember(from) {
 				return fmt.Errorf("node %s: not a member", from)
 			}
 			return nil

@@ -91,6 +91,11 @@ type seat struct {
 	identity Identity
 }
 
+func (s seat) IsMember(node string) bool {
+	_, isMember := s.Addresses(node)
+	return isMember
+}
+
 func (s seat) Addresses(node string) ([]string, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
