@@ -2,55 +2,14 @@ package methods
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
-	"slices"
 
 	versions "etcpve/agents/kit/history"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/sample"
-	"etcpve/cfs/format/holding"
-	files "etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
-
-// list shows the guests of a node that the caller may see. A stray is listed where it runs.
-func (d Domain) list(ctx context.Context, c *method.Call) (any, error) {
-	if err := d.passOn(c); err != nil {
-		return nil, err
-	}
-	node := d.on(c.Values["node"])
-	vmids, err := node.VMIDs()
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
-	strays, err := holding.Strays(files.Dir(d.Tree))
-	if err != nil {
-		return nil, err
-	}
-	vmids = slices.DeleteFunc(vmids, func(vmid uint32) bool { return strays[vmid].Node != "" })
-	for vmid, g := range strays {
-		if g.Node == node.Name && g.Kind == d.Kind {
-			vmids = append(vmids, vmid)
-		}
-	}
-	slices.Sort(vmids)
-	all, samples := []method.Record{}, node.Samples()
-	for _, vmid := range vmids {
-		if !c.Can(fmt.Sprintf("/vms/%d", vmid), "VM.Audit") {
-			continue
-		}
-		g, err := node.LoadRunning(vmid)
-		if err != nil {
-			c.Warnf("%s", err)
-			continue
-		}
-		all = append(all, method.Record(d.Driver.Figures(ctx, node.Name, g, samples[vmid], c.Bool("full"))))
-	}
-	return all, nil
-}
 
 // current is all that is known of what a guest does.
 func current(ctx context.Context, a *Asked) (any, error) {
