@@ -10,8 +10,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"etcpve/agents/kit/confine"
@@ -24,13 +26,7 @@ import (
 const (
 	timeout = time.Minute // for volumes to be opened, and closed
 	poll    = 20 * time.Millisecond
-
-	attempts = 3 // to start a daemon whose monitor answers
 )
-
-// errMute says that a new daemon does not answer. The monitor of QEMU 7.2 can hang when a client
-// connects while it is being set up, and nothing tells when that is over.
-var errMute = errors.New("qemu-storage-daemon is not responding")
 
 // A Daemon is known by the socket that takes its commands. It keeps its connection, because the
 // daemon of QEMU 7.2 can crash when a client connects right after another one has left.
@@ -73,22 +69,15 @@ func (d *Daemon) removeSockets() error {
 
 // Start starts a daemon with more arguments, which ends with ctx. It returns when all
 // that they name is open. It is confined to the files, and may listen beside its control socket.
-func (d *Daemon) Start(ctx context.Context, files confine.Files, args ...string) (err error) {
-	files.Listen = []string{filepath.Dir(d.Control)}
-	for range attempts {
-		if err = d.start(ctx, files, args); !errors.Is(err, errMute) || ctx.Err() != nil {
-			break
-		}
-	}
-	return err
-}
-
-func (d *Daemon) start(ctx context.Context, files confine.Files, args []string) error {
+func (d *Daemon) Start(ctx context.Context, files confine.Files, args ...string) error {
 	if err := d.removeSockets(); err != nil {
 		return err
 	}
-	argv := append([]string{"qemu-storage-daemon"}, args...)
-	argv = append(argv, "--chardev", "socket,id=control,server=on,wait=off,path="+Escape(d.Control), "--monitor", "chardev=control")
+	files.Listen = []string{filepath.Dir(d.Control)}
+	// With wait=on the daemon accepts its first client before it sets up the monitor. A client that connects
+	// during the set-up makes the monitor of QEMU 7.2 hang, greet twice or garble commands.
+	argv := slices.Concat([]string{"qemu-storage-daemon"}, args,
+		[]string{"--chardev", "socket,id=control,server=on,wait=on,path=" + Escape(d.Control), "--monitor", "chardev=control"})
 	ended := make(chan error, 1)
 	ctx, kill := context.WithCancel(ctx)
 	go func() {
@@ -96,23 +85,28 @@ func (d *Daemon) start(ctx context.Context, files confine.Files, args []string) 
 		_, err := host.System{}.Run(ctx, host.Command{Argv: argv, Confine: &files})
 		ended <- err
 	}()
-	for late := time.After(timeout); ; {
-		if _, err := os.Stat(d.Control); err == nil { // the arguments are taken in their order
-			break
+	err := d.connectWhenListening(ctx)
+	if err == nil {
+		return nil
+	}
+	kill()
+	if exit := <-ended; !errors.Is(exit, context.Canceled) {
+		return errors.Join(errors.New("qemu-storage-daemon has exited"), exit)
+	}
+	return fmt.Errorf("qemu-storage-daemon: %w", err)
+}
+
+// connectWhenListening waits for the control socket, which the daemon creates after it has opened its volumes.
+func (d *Daemon) connectWhenListening(ctx context.Context) error {
+	for end := time.Now().Add(timeout); time.Now().Before(end); {
+		if _, err := d.connect(ctx); !errors.Is(err, os.ErrNotExist) && !errors.Is(err, syscall.ECONNREFUSED) {
+			return err
 		}
-		select {
-		case err := <-ended:
-			return errors.Join(errors.New("qemu-storage-daemon has exited"), err)
-		case <-late:
-			return errors.New("qemu-storage-daemon could not open the volumes")
-		case <-time.After(poll):
+		if err := wait.Sleep(ctx, poll); err != nil {
+			return err
 		}
 	}
-	if err := d.Talk(ctx, "query-version", nil, nil); err != nil {
-		kill()
-		return fmt.Errorf("%w: %w", errMute, errors.Join(err, <-ended))
-	}
-	return nil
+	return fmt.Errorf("the volumes were not opened within %s", timeout)
 }
 
 // Talk runs one command.

@@ -2,29 +2,63 @@ package storagedaemon
 
 import (
 	"errors"
-	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
 	"testing"
 
 	"etcpve/agents/kit/confine"
+	"etcpve/fixtures/await"
 )
 
-func TestMuteDaemonIsReplaced(t *testing.T) {
-	program, err := exec.LookPath("qemu-storage-daemon")
-	if err != nil {
+func TestStartReportsWhyTheDaemonExited(t *testing.T) {
+	if _, err := exec.LookPath("qemu-storage-daemon"); err != nil {
 		t.Skip(err)
 	}
 	dir := t.TempDir()
 	d := Daemon{Control: filepath.Join(dir, "control")}
-	muteOnce := fmt.Sprintf("#!/bin/sh\n[ -e \"$0.ran\" ] && exec %s \"$@\"\n: >\"$0.ran\"\n: >%s; exec sleep 600\n", program, d.Control)
-	if err := os.WriteFile(filepath.Join(dir, "qemu-storage-daemon"), []byte(muteOnce), 0o700); err != nil {
+	err := d.Start(t.Context(), confine.Files{Write: []string{dir}}, "--blockdev", "driver=file,node-name=a,filename="+Escape(dir)+"/missing.raw")
+	if err == nil || !strings.Contains(err.Error(), "has exited") || !strings.Contains(err.Error(), "missing.raw") {
+		t.Errorf("Start with a missing image: %v, want the daemon's own message", err)
+	}
+}
+
+// A daemon that does not greet would keep its volumes locked.
+func TestStartEndsADaemonThatDoesNotGreet(t *testing.T) {
+	dir := t.TempDir()
+	d := Daemon{Control: filepath.Join(dir, "control")}
+	pidFile := filepath.Join(dir, "pid")
+	if err := os.WriteFile(filepath.Join(dir, "qemu-storage-daemon"), []byte("#!/bin/sh\necho $$ >"+pidFile+"\nexec sleep 600\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
-	if err := errors.Join(d.Start(t.Context(), confine.Files{Write: []string{dir}}), d.Talk(t.Context(), "query-jobs", nil, nil), d.End(t.Context())); err != nil {
-		t.Error(err)
+	started := make(chan error, 1)
+	go func() { started <- d.Start(t.Context(), confine.Files{Write: []string{dir}}) }()
+	var pid int
+	await.True(t, "the daemon runs", func() bool {
+		text, _ := os.ReadFile(pidFile)
+		pid, _ = strconv.Atoi(strings.TrimSpace(string(text)))
+		return pid != 0
+	})
+	listener, err := net.Listen("unix", d.Control)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	client, err := listener.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	client.Close()
+	if err := <-started; err == nil {
+		t.Error("Start succeeds without a greeting")
+	}
+	if err := syscall.Kill(pid, 0); err != syscall.ESRCH {
+		t.Errorf("signal 0 to the daemon after Start has failed: %v, want ESRCH", err)
 	}
 }
 
