@@ -50,12 +50,8 @@ func (h Hooks) Ask(ctx context.Context, vmid uint32, script string, p Phase) err
 	}
 	ctx, cancel := context.WithTimeout(ctx, HookTimeout)
 	defer cancel()
-	pipe, err := newHookPipe()
-	if err != nil {
-		return err
-	}
-	_, err = h.Run(ctx, host.Command{Argv: []string{path, strconv.FormatUint(uint64(vmid), 10), string(p)}, Foreign: true, Output: pipe.input, MergeStderr: true})
-	out := pipe.finish()
+	var out lastBytes
+	_, err = h.Run(ctx, host.Command{Argv: []string{path, strconv.FormatUint(uint64(vmid), 10), string(p)}, Foreign: true, Output: &out, MergeStderr: true})
 	if err := h.Output.add(vmid, out); err != nil {
 		h.Log.Warn("the hookscript's output cannot be added to the task log", "vmid", vmid, "err", err)
 	}

@@ -98,7 +98,7 @@ func (System) Run(ctx context.Context, c Command) ([]byte, error) {
 		}
 	}
 	cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL // the kernel means the thread that starts it
-	err = c.onThread(func() error { return runInto(cmd, output, complaints) })
+	err = c.onThread(func() error { return runInto(cmd, output, complaints, !c.streamsData()) })
 	if (errors.Is(err, errStillOpen) || errors.Is(err, exec.ErrWaitDelay)) && !c.streamsData() {
 		err = nil
 	}

@@ -127,6 +127,25 @@ func TestACommandEndsWithItsAgent(t *testing.T) {
 	})
 }
 
+func TestABackgroundJobMayWriteAfterItsScriptHasEnded(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	if err := syscall.Mkfifo(filepath.Join(dir, "go-on"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	script := `(read line <go-on; head -c 1M /dev/zero && head -c 1M /dev/zero >&2; echo $? >status) &`
+	if _, err := (host.System{}).Run(t.Context(), host.Command{Argv: []string{"sh", "-c", script}, Dir: dir, Foreign: true}); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "go-on"), []byte("\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	await.Equal(t, "the exit status of the job's writes", func() string {
+		status, _ := os.ReadFile(filepath.Join(dir, "status"))
+		return string(status)
+	}, "0\n")
+}
+
 func TestRunLimitsOutput(t *testing.T) {
 	out, err := host.System{}.Run(t.Context(), host.Command{Argv: []string{"head", "-c", "17M", "/dev/zero"}})
 	if err == nil || len(out) != 16<<20 {

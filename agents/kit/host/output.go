@@ -16,15 +16,16 @@ var errStillOpen = errors.New("a process that it started keeps its output open")
 
 // runInto runs cmd and passes on all that it writes, however slow the writers or this process are.
 // Left to os/exec, what is still in a pipe would be lost waitDelay after the program's end.
-// If stderr is nil, standard error goes to stdout too.
-func runInto(cmd *exec.Cmd, stdout, stderr io.Writer) error {
-	out, err := newOutlet(stdout)
+// If stderr is nil, standard error goes to stdout too. With sparesJobs, what the program's background jobs
+// write later is read and discarded, because they would otherwise die of SIGPIPE.
+func runInto(cmd *exec.Cmd, stdout, stderr io.Writer, sparesJobs bool) error {
+	out, err := newOutlet(stdout, sparesJobs)
 	if err != nil {
 		return err
 	}
 	complaints := &outlet{file: out.file}
 	if stderr != nil {
-		complaints, err = newOutlet(stderr)
+		complaints, err = newOutlet(stderr, sparesJobs)
 	}
 	if err == nil {
 		cmd.Stdout, cmd.Stderr = out.file, complaints.file
@@ -44,7 +45,7 @@ type outlet struct {
 }
 
 // newOutlet starts to copy to the writer. Its caller has to call limit and wait, also after an error.
-func newOutlet(to io.Writer) (*outlet, error) {
+func newOutlet(to io.Writer, sparesJobs bool) (*outlet, error) {
 	if file, ok := to.(*os.File); ok {
 		return &outlet{file: file}, nil
 	}
@@ -54,9 +55,12 @@ func newOutlet(to io.Writer) (*outlet, error) {
 	}
 	o := &outlet{file: w, pipe: r, copied: make(chan error, 1)}
 	go func() {
+		defer r.Close() // a program that nobody listens to any more is told so
 		err := copyPipe(to, r)
-		r.Close() // a program that nobody listens to any more is told so
 		o.copied <- err
+		if sparesJobs && errors.Is(err, errStillOpen) {
+			_, _ = io.Copy(io.Discard, r) // ends with the last process that has the pipe
+		}
 	}()
 	return o, nil
 }
