@@ -126,7 +126,12 @@ func (f Files) parse(vmid uint32, content string) (*guest.Config, error) {
 // beside that on the configuration. Lines that do not change stay as they are, and the
 // values of the profile are not written.
 func (f Files) Edit(ctx context.Context, vmid uint32, change func(*guest.Config) error) error {
-	return f.WithLock(ctx, vmid, func(held Files) error { return held.edit(ctx, vmid, change) })
+	return f.EditAndNote(ctx, vmid, change)
+}
+
+// EditAndNote is Edit with further changes to the guest's inventory record, in the same commit.
+func (f Files) EditAndNote(ctx context.Context, vmid uint32, change func(*guest.Config) error, notes ...func(*inventory.Record)) error {
+	return f.WithLock(ctx, vmid, func(held Files) error { return held.edit(ctx, vmid, change, notes) })
 }
 
 // WithLock does what has to agree with the configuration of a guest while nobody else on
@@ -142,9 +147,9 @@ func (f Files) WithLock(ctx context.Context, vmid uint32, do func(held Files) er
 	return do(f)
 }
 
-func (f Files) edit(ctx context.Context, vmid uint32, change func(*guest.Config) error) error {
+func (f Files) edit(ctx context.Context, vmid uint32, change func(*guest.Config) error, notes []func(*inventory.Record)) error {
 	var refusal error
-	e := pendingEdit{vmid: vmid, path: f.CurrentPath(vmid)}
+	e := pendingEdit{vmid: vmid, path: f.CurrentPath(vmid), notes: notes}
 	update := func(content []byte) (updated []byte, _ error) {
 		updated, refusal = f.applyChange(&e, content, change)
 		return updated, refusal

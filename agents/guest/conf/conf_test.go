@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"etcpve/agents/kit/inventory"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
@@ -130,4 +131,17 @@ func TestOnlyOneTaskOfANodeCreatesAGuestAtATime(t *testing.T) {
 	}
 	unlock()
 	must(t, f.Create(t.Context(), c)) // so the first call has left no file
+}
+
+func TestANoteIsRecordedOnlyWithItsEdit(t *testing.T) {
+	f := newFiles(t, "cores: 2\n")
+	note := func(r *inventory.Record) { r.System.IsRestored = true }
+	for _, refusal := range []error{errors.New("refused"), nil} {
+		err := f.EditAndNote(t.Context(), 100, func(c *guest.Config) error { c.Main.Set("cores", "4"); return refusal }, note)
+		record, e := inventory.Load(f.Tree, 100)
+		must(t, e)
+		if !errors.Is(err, refusal) || record.System.IsRestored != (refusal == nil) {
+			t.Errorf("an edit that returns %v: got the error %v, and the note is recorded: %t", refusal, err, record.System.IsRestored)
+		}
+	}
 }

@@ -42,6 +42,7 @@ type pendingEdit struct {
 	vmid          uint32
 	path          string // relative to the tree
 	before, after inventory.Summary
+	notes         []func(*inventory.Record)
 }
 
 // saveWithRecord saves a configuration over the text that was read, in one commit with what that
@@ -49,14 +50,14 @@ type pendingEdit struct {
 // saved; the agent brings it up to date.
 func (f Files) saveWithRecord(ctx context.Context, e pendingEdit, old, content []byte) error {
 	path := filepath.Join(f.Tree, e.path)
-	if reflect.DeepEqual(e.before, e.after) {
+	if len(e.notes) == 0 && reflect.DeepEqual(e.before, e.after) {
 		return draft.SaveOver(path, old, content, 0o640)
 	}
 	ctx = context.WithoutCancel(ctx)
 	save := func(tree string) error {
 		err := draft.SaveOver(filepath.Join(tree, e.path), old, content, 0o640)
 		if err == nil {
-			_ = inventory.NoteEdit(ctx, tree, e.vmid, e.before, e.after)
+			_ = inventory.NoteEdit(ctx, tree, e.vmid, e.before, e.after, e.notes...)
 		}
 		return err
 	}

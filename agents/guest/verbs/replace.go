@@ -85,7 +85,7 @@ func (j Work) ReplaceBy(ctx context.Context, c *guest.Config, contained []guest.
 		contained = nil
 	}
 	var doomed, kept []string
-	err = j.Edit(ctx, j.VMID, func(now *guest.Config) error {
+	err = j.SaveRestored(ctx, contained, c, func(now *guest.Config) error {
 		doomed, kept = j.splitOldVolumes(ctx, now, c, contained, record.Successors())
 		now.Main, now.Pending = c.Main.Clone(), c.Pending
 		clear(now.Snapshots)

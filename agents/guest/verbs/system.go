@@ -109,9 +109,21 @@ func (k *cloning) recordClone(ctx context.Context, made *guest.Section) error {
 	return inventory.Update(ctx, k.Tree, k.newID, func(r *inventory.Record) { r.System = describeSystem(file, made, own) })
 }
 
-// AnnounceRestore notes in the record of a new guest what its backup has made of it, so that the file
-// from which the original was made describes this guest too.
-func (j Work) AnnounceRestore(ctx context.Context, archived []guest.Volume, restored *guest.Config) error {
+// SaveRestored is the edit that gives a guest its restored configuration. For a new guest, the same commit records
+// what the backup has made of it, so that the file from which the original was made describes this guest too.
+func (j Work) SaveRestored(ctx context.Context, archived []guest.Volume, restored *guest.Config, change func(*guest.Config) error) error {
+	if j.Replaces() { // the edit itself shows which volumes it replaces
+		return j.Edit(ctx, j.VMID, change)
+	}
+	if err := j.continueSeries(ctx); err != nil {
+		return err
+	}
+	settings := j.restoredSettings(restored)
+	return j.EditAndNote(ctx, j.VMID, change, func(r *inventory.Record) { r.NoteRestore(archived, restored, settings) })
+}
+
+// restoredSettings returns what a restored guest has in place of a template's settings.
+func (j Work) restoredSettings(restored *guest.Config) string {
 	system := guest.New(j.Kind, j.VMID)
 	system.Main = inheritedPart(system, restored.Main)
 	system.Main.Delete(slices.DeleteFunc(system.Main.Keys(), func(key string) bool {
@@ -126,7 +138,7 @@ func (j Work) AnnounceRestore(ctx context.Context, archived []guest.Volume, rest
 			system.Main.Delete(v.Key)
 		}
 	}
-	return errors.Join(inventory.AnnounceRestore(ctx, j.Tree, archived, restored, system.Text()), j.continueSeries(ctx))
+	return system.Text()
 }
 
 // inheritedPart returns the settings of a complete guest that its file does not have. MAC

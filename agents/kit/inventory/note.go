@@ -88,8 +88,8 @@ func VolumeOf(value string) string {
 }
 
 // NoteEdit records a change that a tool or a task has made to a configuration. Such a change is
-// deliberate: a volume that it removes is forgotten, and the sizes that it writes are true.
-func NoteEdit(ctx context.Context, tree string, vmid uint32, before, after Summary) error {
+// deliberate: a volume that it removes is forgotten, and the sizes that it writes are true. The notes are applied last.
+func NoteEdit(ctx context.Context, tree string, vmid uint32, before, after Summary, notes ...func(*Record)) error {
 	return Update(ctx, tree, vmid, func(r *Record) {
 		r.noteNames(before, after)
 		r.noteDrives(vmid, before, after)
@@ -110,6 +110,9 @@ func NoteEdit(ctx context.Context, tree string, vmid uint32, before, after Summa
 				delete(r.Copied, key)
 			}
 		}
+		for _, note := range notes {
+			note(r)
+		}
 	})
 }
 
@@ -129,9 +132,8 @@ func (r *Record) noteNames(before, after Summary) {
 			r.Replaced[old] = volume
 		}
 	}
-	isBeingRestored := before.lock == "create" && len(before.Volumes) == 0 // AnnounceRestore has noted these very volumes
 	for volume := range after.Volumes {
-		if _, isOld := before.Volumes[volume]; !isOld && !isRenamed[volume] && !isBeingRestored {
+		if _, isOld := before.Volumes[volume]; !isOld && !isRenamed[volume] {
 			r.noteNewVolume(volume)
 		}
 	}
@@ -260,21 +262,18 @@ func (r *Record) forgetReassignments(before, after map[string]string) {
 	r.Received = slices.DeleteFunc(r.Received, func(key string) bool { return before[key] != "" && after[key] == "" })
 }
 
-// AnnounceRestore records which volumes of a restored guest replace those that its backup names. A new
+// NoteRestore records which volumes of a restored guest replace those that its backup names. A new
 // guest's volumes are numbered afresh, so a copy of the earlier file could name the wrong ones. The settings
 // stand in for those of the template from which the guest may have been made.
-func AnnounceRestore(ctx context.Context, tree string, archived []guest.Volume, restored *guest.Config, settings string) error {
-	drives, successors := Summarize(restored).Drives, map[string]string{}
+func (r *Record) NoteRestore(archived []guest.Volume, restored *guest.Config, settings string) {
+	drives := Summarize(restored).Drives
 	for _, old := range archived {
 		volume := VolumeOf(drives[old.Key])
 		if NamedAfter(old.Volume) == restored.VMID && NamedAfter(volume) == restored.VMID && old.Volume != volume {
-			successors[old.Volume] = volume
+			r.Replaced[old.Volume] = volume
 		}
 	}
-	return Update(ctx, tree, restored.VMID, func(r *Record) {
-		maps.Copy(r.Replaced, successors)
-		r.System = System{Settings: settings, IsRestored: true}
-	})
+	r.System = System{Settings: settings, IsRestored: true}
 }
 
 // Inherit takes over what the record of a guest's earlier VMID knew about requests and outdated copies.

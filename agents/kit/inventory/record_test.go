@@ -95,7 +95,8 @@ func TestACopyFromBeforeARestoreSwapsNoDisks(t *testing.T) {
 		tree := t.TempDir()
 		archived, _ := guest.Parse(layout.QEMU, 100, before)
 		restored, _ := guest.Parse(layout.QEMU, 100, after)
-		if err := AnnounceRestore(t.Context(), tree, guest.Volumes(layout.QEMU, archived.Main), restored, ""); err != nil {
+		note := func(r *Record) { r.NoteRestore(guest.Volumes(layout.QEMU, archived.Main), restored, "") }
+		if err := NoteEdit(t.Context(), tree, 100, Summary{lock: "create"}, Summarize(restored), note); err != nil {
 			t.Fatal(err)
 		}
 		if got, _ := (owned.Tree{View: view.Dir(tree)}).Keep("nodes/n1/qemu-server/100.conf", after, before); got != after {

@@ -133,21 +133,20 @@ func (w work) complete(ctx context.Context, c *guest.Config, contained []guest.V
 	if w.Replaces() {
 		return w.ReplaceBy(ctx, c, contained)
 	}
-	if w.restores() {
-		if err := w.AnnounceRestore(ctx, contained, c); err != nil {
-			return err
-		}
-	}
 	if err := w.Completing(); err != nil {
 		return err
 	}
-	return w.Edit(ctx, w.VMID, func(now *guest.Config) error {
+	change := func(now *guest.Config) error {
 		now.Main = verbs.With(c.Main, now.Main)
 		if now.Main.Delete("lock"); lock != "" {
 			now.Main.Set("lock", lock)
 		}
 		return nil
-	})
+	}
+	if w.restores() {
+		return w.SaveRestored(ctx, contained, c, change)
+	}
+	return w.Edit(ctx, w.VMID, change)
 }
 
 // restores reports whether the container is one that there was before.

@@ -113,12 +113,10 @@ func (j Work) putIntoEffect(ctx context.Context, files backuptext.Files, volumes
 		}
 	}
 	archived, _ := guest.Parse(layout.QEMU, j.VMID, text)
-	if !j.Replaces() { // else the edit notes which volumes it replaces
-		if err := j.AnnounceRestore(ctx, guest.Volumes(layout.QEMU, archived.Main), c); err != nil {
-			return err
-		}
+	contained := guest.Volumes(layout.QEMU, archived.Main)
+	if j.Replaces() { // the old guest keeps the disks whose data the backup lacks
+		contained = slices.DeleteFunc(contained, func(v guest.Volume) bool { return volumes[v.Key] == "" })
 	}
-	contained := slices.DeleteFunc(guest.Volumes(layout.QEMU, archived.Main), func(v guest.Volume) bool { return volumes[v.Key] == "" })
 	return j.ReplaceBy(ctx, c, contained)
 }
 
