@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -227,5 +228,17 @@ func TestPruningAStorageIncludesTheBackupsOfTheCluster(t *testing.T) {
 		if slices.Sort(left); result != "OK" || !slices.Equal(left, c.want) {
 			t.Errorf("with %q: got %s and the backups %v, want %v", c.filter, result, left, c.want)
 		}
+	}
+}
+
+func TestTheNextBackupComesAfterOneOfThisSecond(t *testing.T) {
+	tree, s := serve(t)
+	at := filepath.Join(tree.Dir, "one")
+	tree.Put("storage.cfg", "dir: one\n\tpath "+at+"\n\tcontent backup\n")
+	tree.Put("one/dump/vzdump-qemu-100-2026_01_01-00_00_00.vma", "x")
+	tree.Put("one/dump/vzdump-qemu-100-"+time.Now().Format("2006_01_02-15_04_05")+".vma", "x")
+	_, body := s.Ask("GET", "/api2/json/nodes/n1/storage/one/prunebackups?vmid=100&type=qemu&prune-backups=keep-last=2&with-next=1", resttest.Root, nil)
+	if strings.Count(body, `"mark":"remove"`) != 1 || !regexp.MustCompile(`"mark":"remove"[^}]*2026_01_01`).MatchString(body) {
+		t.Errorf("got %s, want only the older backup removed", body)
 	}
 }

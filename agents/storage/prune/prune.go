@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/wait"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/series"
@@ -52,6 +53,9 @@ func DecideAfterNext(ctx context.Context, c storage.Catalog, id string, keep sto
 	present, err := series.Present(c.Tree, vmid)
 	if err != nil {
 		return nil, err
+	}
+	if slices.ContainsFunc(backups, func(b storage.Candidate) bool { return b.Created == time.Now().Unix() }) {
+		wait.Pause(ctx, wait.UntilNext(time.Second)) // two backups of a guest never share a second
 	}
 	now := time.Now().In(host.Location())
 	name := fmt.Sprintf("next/vzdump-%s-%d-%s.tar", kind, vmid, now.Format("2006_01_02-15_04_05"))
