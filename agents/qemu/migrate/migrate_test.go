@@ -322,7 +322,7 @@ func TestAControllerThatTheGuestKeepsIsNamed(t *testing.T) {
 	c := newCluster(t)
 	c.vm()
 	c.do(1, verbs.Start)
-	c.must(c.place(1).Command(t.Context(), 100, "device_add", map[string]any{"driver": "virtio-scsi-pci", "id": "scsihw0"}, nil))
+	c.must(c.place(1).Command(t.Context(), 100, "device_add", map[string]any{"driver": "virtio-scsi-pci", "id": "scsihw0", "bus": "pci.0", "addr": "0x5"}, nil))
 	if _, err := c.task(1, Migrate, "target", "n2", "online", "1"); err == nil || !strings.Contains(err.Error(), "the guest has not released the device scsihw0") {
 		t.Errorf("got %v, want the device that prevents the migration", err)
 	}

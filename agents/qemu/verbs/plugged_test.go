@@ -72,7 +72,7 @@ func TestStateIsNotSavedWithADeviceThatTheVMWouldLack(t *testing.T) {
 	n.do(Create, 100, blank("scsihw", "virtio-scsi-pci")...)
 	n.do(Start, 100)
 	n.status(100, "running")
-	n.must(n.Command(t.Context(), 100, "device_add", map[string]any{"driver": "virtio-scsi-pci", "id": "scsihw0"}, nil))
+	n.must(n.Command(t.Context(), 100, "device_add", map[string]any{"driver": "virtio-scsi-pci", "id": "scsihw0", "bus": "pci.0", "addr": "0x5"}, nil))
 	if _, err := n.task(Suspend, 100, "todisk", "1", "statestorage", "local"); err == nil || !strings.Contains(err.Error(), "the guest has not released the device scsihw0") {
 		t.Errorf("suspend: %v", err)
 	}
