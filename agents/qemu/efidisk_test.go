@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/prepare/firmware"
 	"etcpve/fixtures/long"
+	"etcpve/fixtures/ovmf"
 )
 
 // pipeConsole returns a console for all runs of a VM, and the line of its configuration. A socket
@@ -52,9 +53,7 @@ func (n *node) switchOff() {
 func TestAnOldEFIDiskSurvivesTheUpgradeToDebian13(t *testing.T) {
 	long.Test(t, "linux-guests")
 	n := newNode(t)
-	if _, err := os.Stat(filepath.Join(firmware.Dir, "OVMF_CODE.fd")); err != nil {
-		t.Skip("it boots the 2 MB firmware: ", err)
-	}
+	ovmf.Read(t, filepath.Join(firmware.Dir, "OVMF_CODE.fd"))
 	saved := n.image("vm-100-state.raw")
 	n.must(exec.Command("qemu-img", "create", "-f", "qcow2", filepath.Join(n.images, "images/100/vm-100-disk-0.qcow2"), "128K").Run())
 	c, serial := n.pipeConsole()

@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/qemu/machine/blockdev"
 	"etcpve/agents/qemu/prepare/firmware/varstore"
 	"etcpve/agents/qemu/prepare/unpacked"
+	"etcpve/fixtures/ovmf"
 )
 
 func TestFillTakesTheTemplateOnlyForABlankStore(t *testing.T) {
@@ -128,26 +129,26 @@ func TestAUsedStoreIsConvertedOrChecked(t *testing.T) {
 		{disk: "OVMF_VARS_4M.ms.fd", template: "OVMF_VARS_4M.ms.fd", want: "said <nil>", size: large},
 		{disk: "OVMF_VARS_4M.ms.fd", template: "OVMF_VARS.fd", want: "the 2 MB firmware would erase: add efitype=4m", size: large},
 	} {
-		dir := t.TempDir()
-		before, err := os.ReadFile(filepath.Join(Dir, c.disk))
-		if _, missing := os.Stat(filepath.Join(Dir, c.template)); err != nil || missing != nil {
-			t.Skip(err, missing)
-		}
-		d := Disk{Volume: blockdev.Volume{Path: filepath.Join(dir, "disk"), Format: "raw"}, Original: filepath.Join(dir, "kept/100")}
-		if err := os.WriteFile(d.Path, before, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		warning, err := Template{Path: filepath.Join(Dir, c.template), SecureBoot: true, Resumes: c.resumes}.Fill(t.Context(), d)
-		after, _ := os.ReadFile(d.Path)
-		if got := fmt.Sprintf("said %s%v", warning, err); !strings.Contains(got, c.want) || len(after) != c.size {
-			t.Errorf("%+v: %s, and the disk has %d bytes", c, got, len(after))
-		}
-		if kept, _ := filepath.Glob(d.Original + "-*.fd"); len(kept) > 0 {
-			after, _ = os.ReadFile(kept[0])
-		}
-		if !bytes.Equal(after, before) {
-			t.Errorf("%+v: the original is lost", c)
-		}
+		t.Run(c.disk+" with "+c.template, func(t *testing.T) {
+			dir := t.TempDir()
+			before := ovmf.Read(t, filepath.Join(Dir, c.disk))
+			ovmf.Read(t, filepath.Join(Dir, c.template))
+			d := Disk{Volume: blockdev.Volume{Path: filepath.Join(dir, "disk"), Format: "raw"}, Original: filepath.Join(dir, "kept/100")}
+			if err := os.WriteFile(d.Path, before, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			warning, err := Template{Path: filepath.Join(Dir, c.template), SecureBoot: true, Resumes: c.resumes}.Fill(t.Context(), d)
+			after, _ := os.ReadFile(d.Path)
+			if got := fmt.Sprintf("said %s%v", warning, err); !strings.Contains(got, c.want) || len(after) != c.size {
+				t.Errorf("%+v: %s, and the disk has %d bytes", c, got, len(after))
+			}
+			if kept, _ := filepath.Glob(d.Original + "-*.fd"); len(kept) > 0 {
+				after, _ = os.ReadFile(kept[0])
+			}
+			if !bytes.Equal(after, before) {
+				t.Errorf("%+v: the original is lost", c)
+			}
+		})
 	}
 }
 

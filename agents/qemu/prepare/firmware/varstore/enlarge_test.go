@@ -2,19 +2,17 @@ package varstore
 
 import (
 	"bytes"
-	"os"
 	"slices"
 	"testing"
+
+	"etcpve/fixtures/ovmf"
 )
 
 // TestEveryStageOfEnlargeHasAllVariables also cuts each stage off after each of its sectors, in
 // both directions.
 func TestEveryStageOfEnlargeHasAllVariables(t *testing.T) {
-	image, err1 := os.ReadFile("/usr/share/OVMF/OVMF_VARS.ms.fd")
-	template, err2 := os.ReadFile("/usr/share/OVMF/OVMF_VARS_4M.ms.fd")
-	if err1 != nil || err2 != nil {
-		t.Skip(err1, err2)
-	}
+	image := ovmf.Read(t, "/usr/share/OVMF/OVMF_VARS.ms.fd")
+	template := ovmf.Read(t, "/usr/share/OVMF/OVMF_VARS_4M.ms.fd")
 	s := open(t, image)
 	if err := s.Set(Global, "PK", []byte("the guest's own")); err != nil {
 		t.Fatal(err)

@@ -3,9 +3,10 @@ package varstore
 import (
 	"bytes"
 	"encoding/binary"
-	"os"
 	"slices"
 	"testing"
+
+	"etcpve/fixtures/ovmf"
 )
 
 // templates are the stores that Debian's firmware comes with: of 4 MiB and of 2 MiB
@@ -16,10 +17,7 @@ var templates = []string{"/usr/share/OVMF/OVMF_VARS_4M.ms.fd", "/usr/share/OVMF/
 func each(t *testing.T, test func(t *testing.T, image []byte)) {
 	for _, name := range templates {
 		t.Run(name, func(t *testing.T) {
-			image, err := os.ReadFile(name)
-			if err != nil {
-				t.Skip(err)
-			}
+			image := ovmf.Read(t, name)
 			test(t, image[:min(len(image), MaxSize)])
 		})
 	}
@@ -208,10 +206,7 @@ func TestLeavingVariableIsInEffectUntilAnotherComes(t *testing.T) {
 }
 
 func FuzzOpen(f *testing.F) {
-	image, err := os.ReadFile(templates[1])
-	if err != nil {
-		f.Skip(err)
-	}
+	image := ovmf.Read(f, templates[1])
 	// Headers: of the volume, the store, a variable, db, the journal and its entry.
 	for _, at := range []uint16{32, 48, 72, 100, 0x3cf4, 0xf000, 0xf020} {
 		f.Add(at, image[at:at+64], at+offsetDataSize, []byte{1, 2})
