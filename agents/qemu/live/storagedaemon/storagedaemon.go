@@ -26,6 +26,8 @@ import (
 const (
 	timeout = time.Minute // for volumes to be opened, and closed
 	poll    = 20 * time.Millisecond
+
+	killWait = 10 * time.Second // for a killed daemon to exit; on a hung storage it cannot
 )
 
 // A Daemon is known by the socket that takes its commands. It keeps its connection, because the
@@ -90,8 +92,12 @@ func (d *Daemon) Start(ctx context.Context, files confine.Files, args ...string)
 		return nil
 	}
 	kill()
-	if exit := <-ended; !errors.Is(exit, context.Canceled) {
-		return errors.Join(errors.New("qemu-storage-daemon has exited"), exit)
+	select {
+	case exit := <-ended:
+		if !errors.Is(exit, context.Canceled) {
+			return errors.Join(errors.New("qemu-storage-daemon has exited"), exit)
+		}
+	case <-time.After(killWait):
 	}
 	return fmt.Errorf("qemu-storage-daemon: %w", err)
 }
