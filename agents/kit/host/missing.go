@@ -19,7 +19,7 @@ var packages = map[string]string{
 	"btrfs": "btrfs-progs", "mkfs.xfs": "xfsprogs",
 	"mount.nfs": "nfs-common", "showmount": "nfs-common", "rpcinfo": "rpcbind", "mount.cifs": "cifs-utils", "smbclient": "smbclient", "mount.ceph": "ceph-common", "rbd": "ceph-common", "ceph": "ceph-common", "ceph-fuse": "ceph-fuse", "mount.glusterfs": "glusterfs-client",
 	"iscsiadm": "open-iscsi", "iscsi-ls": "libiscsi-bin", "multipath": "multipath-tools", "proxmox-backup-client": "proxmox-backup-client",
-	"qemu-img": "qemu-utils", "qemu-nbd": "qemu-utils", "qemu-system-x86_64": "qemu-system-x86", "qemu-system-aarch64": "qemu-system-arm", "virtiofsd": "qemu-system-common",
+	"qemu-img": "qemu-utils", "qemu-nbd": "qemu-utils", "qemu-system-x86_64": "qemu-system-x86", "qemu-system-aarch64": "qemu-system-arm",
 	"swtpm": "swtpm", "swtpm_setup": "swtpm-tools", "zstd": "zstd", "lzop": "lzop", "gzip": "gzip", "genisoimage": "genisoimage",
 	"iptables": "iptables", "iptables-restore": "iptables", "ip6tables-restore": "iptables", "ebtables": "ebtables", "ebtables-restore": "ebtables", "ipset": "ipset",
 	"rrdtool": "rrdtool", "ovs-vsctl": "openvswitch-switch", "ssh": "openssh-client", "rsync": "rsync",

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -53,8 +54,6 @@ func TestGuestCommands(t *testing.T) {
 		"guest exec 101 echo two words":             "{\n   \"exitcode\" : 0,\n   \"exited\" : 1,\n   \"out-data\" : \"two words\\n\",\n   \"out-truncated\" : 0\n}\n0",
 		"guest exec 101 --timeout 60 -- ls -d /":    "{\n   \"exitcode\" : 0,\n   \"exited\" : 1,\n   \"out-data\" : \"/\\n\",\n   \"out-truncated\" : 0\n}\n0",
 		"guest exec 101 -- false":                   "{\n   \"exitcode\" : 1,\n   \"exited\" : 1\n}\n0",
-		"guest exec 101 /no/program":                "Agent error: Guest agent command failed",
-		"guest exec-status 101 1":                   "Agent error: Invalid parameter 'pid'\n255",
 		"guest passwd 101 root --password 1234":     "400 Parameter verification failed.\npassword: value must be at least 5 characters long\n",
 		"guest passwd 101 no.such.user --crypted 1": "no password given\n255",
 	} {
@@ -65,6 +64,15 @@ func TestGuestCommands(t *testing.T) {
 			}
 		} else if !strings.HasPrefix(got, want) {
 			t.Errorf("qm %s: %q, want it to begin with %q", line, got, want)
+		}
+	}
+	// The wording of these errors is the agent's, and differs between QEMU 7 and 10.
+	for line, want := range map[string]string{
+		"guest exec 101 /no/program": `(Guest agent command failed.*)?Failed to execute child process .+/no/program.*`,
+		"guest exec-status 101 1":    `(Invalid parameter 'pid'|PID \w+ does not exist)`,
+	} {
+		if got := p.qm(t, line); !regexp.MustCompile(`^Agent error: ` + want + `\n255$`).MatchString(got) {
+			t.Errorf("qm %s: %q, want the agent's error %s", line, got, want)
 		}
 	}
 	if got := p.qm(t, "guest cmd 101 get-host-name"); !strings.HasPrefix(got, "{\n   \"host-name\" : ") || !strings.HasSuffix(got, "\n}\n0") {
