@@ -69,6 +69,10 @@ func (o Options) openSPICETerminal(ctx context.Context, c *method.Call, r task.R
 	return o.viewerFile(c, title, password, begun["port"].(int))
 }
 
+// keyFileEscapes writes a value of the viewer's file. Newer versions of GLib drop a value that has
+// an unknown escape sequence, such as the "\," of a subject.
+var keyFileEscapes = strings.NewReplacer(`\`, `\\`, "\n", `\n`)
+
 // viewerFile is what a client needs to reach the terminal of a number, or with 0 a VM.
 func (o Options) viewerFile(c *method.Call, title, password string, port int) (method.Record, error) {
 	ticket, err := o.Who.SpiceTicket(access.SpiceServer{VMID: spiceOwner(c.Values["vmid"]), Node: o.Node, Port: port})
@@ -85,7 +89,7 @@ func (o Options) viewerFile(c *method.Call, title, password string, port int) (m
 	}
 	return method.Record{
 		"type": "spice", "title": title, "host": ticket, "tls-port": spicePort, "password": password,
-		"proxy": "http://" + net.JoinHostPort(proxyHost(c, o.Node), spiceProxyPort), "host-subject": subject, "ca": strings.ReplaceAll(string(authority), "\n", `\n`),
+		"proxy": "http://" + net.JoinHostPort(proxyHost(c, o.Node), spiceProxyPort), "host-subject": keyFileEscapes.Replace(subject), "ca": keyFileEscapes.Replace(string(authority)),
 		"delete-this-file": 1, "secure-attention": "Ctrl+Alt+Ins", "toggle-fullscreen": "Shift+F11", "release-cursor": "Ctrl+Alt+R",
 	}, nil
 }
