@@ -59,9 +59,9 @@ func TestFromABlankDiskToAGuest(t *testing.T) {
 	m.expect(t, "The installation is complete")
 	m.passMenus(t, 2)
 	node := m.login(t, ssh.Password(password))
-	// The key of a public server comes over https, for which the mirror has no certificate.
+	// The machine cannot reach the default source of templates, so the mirror takes its place.
 	node.must(t, "busybox wget -O /etc/mirror.gpg "+mirrorURL+"/key.gpg")
-	node.must(t, "touch /etc/pve/aplinfo.cfg") // switches the default source off
+	node.must(t, "echo "+mirrorURL+"/templates /etc/mirror.gpg >/etc/pve/aplinfo.cfg")
 
 	var address string
 	inTheBrowser := func(t *testing.T) {
@@ -110,9 +110,8 @@ func (u *user) logIn() {
 func (u *user) createContainer() {
 	u.click("First steps: Create container")
 	u.fill("hostname", "first")
-	u.click("Add a source of templates")
-	u.fill("location", mirrorURL+"/templates", "/etc/mirror.gpg")
-	u.click("Add")
+	u.click("Template: More")
+	u.click("Update the list of templates")
 	u.choose("ostemplate", "box/1")
 	u.click("password")
 	u.fill("password", password, password)
