@@ -317,6 +317,27 @@ func TestIDMaps(t *testing.T) {
 	}
 }
 
+func TestABlankDescriptionIsEmptyInEitherForm(t *testing.T) {
+	for _, kind := range []layout.Kind{layout.QEMU, layout.LXC} {
+		for _, line := range []string{"# \n", "description: \n", "description:\t\r\n"} {
+			c, problems := Parse(kind, 100, line+"cores: 2\n")
+			if got := c.Text(); got != "cores: 2\n" || len(problems) > 0 {
+				t.Errorf("%v: %q is written as %q, with the problems %v", kind, line, got, problems)
+			}
+		}
+	}
+}
+
+func TestACarriageReturnAtTheEndOfTheFileIsNoValue(t *testing.T) {
+	for _, content := range []string{"boot:", "boot: ", "boot: c"} {
+		want, wantProblems := Parse(layout.QEMU, 100, content)
+		got, problems := Parse(layout.QEMU, 100, content+"\r")
+		if got.Text() != want.Text() || len(problems) != len(wantProblems) {
+			t.Errorf("%q is written as %q with the problems %v, want %q and %v", content+"\r", got.Text(), problems, want.Text(), wantProblems)
+		}
+	}
+}
+
 func FuzzParse(f *testing.F) {
 	for _, seed := range []string{vm, "", "\ufeff Memory: 1\r\n\ufeff\ufeffname: a\n cores:\u00a02", "[", "[a]", "\r\n#\n#%", "net0: virtio=,,", "lxc.a = b", "description: a\n[PENDING]\n#"} {
 		f.Add(seed)

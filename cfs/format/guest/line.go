@@ -63,6 +63,7 @@ func readBody(kind layout.Kind, line string) parsedLine {
 // blankValue reads a line without a value: the tools write "boot: " for a machine
 // that boots from nothing, and read the last blank as its value.
 func blankValue(line string, key int) parsedLine {
+	line = strings.TrimRight(line, "\r") // a last line without a line feed still has it
 	if len(line) == key+1 {
 		return parsedLine{kind: badLine, column: key + 1}
 	}

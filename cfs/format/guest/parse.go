@@ -126,7 +126,7 @@ func (r *reader) takeRaw(parsed parsedLine) {
 func (r *reader) takeSetting(parsed parsedLine) {
 	key, value := parsed.key, parsed.value
 	switch {
-	case key == "description" && strings.Trim(value, blank) != "":
+	case key == "description":
 		r.describe(text.Decode(value))
 	case key == "snapstate":
 		if value == "prepare" || value == "delete" {
