@@ -3,10 +3,9 @@ package cli
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 // yamlOf returns a YAML document with the data of a JSON text.
@@ -17,16 +16,15 @@ func yamlOf(text []byte) (string, error) {
 	if err := decoder.Decode(&value); err != nil {
 		return "", err
 	}
-	var out strings.Builder
-	encoder := yaml.NewEncoder(&out)
-	encoder.SetIndent(2)
-	if err := errors.Join(encoder.Encode(withStyles(value)), encoder.Close()); err != nil {
+	// Releases have printed the style of the library's version 3, and no folded lines.
+	out, err := yaml.Dump(withStyles(value), yaml.WithV3Defaults(), yaml.WithIndent(2), yaml.WithLineWidth(-1))
+	if err != nil {
 		return "", err
 	}
 	if bytes.ContainsAny(text[:1], "[{") && len(text) > len("[]") {
-		return "---\n" + out.String(), nil
+		return "---\n" + string(out), nil
 	}
-	return "--- " + out.String(), nil
+	return "--- " + string(out), nil
 }
 
 // withStyles keeps the digits of numbers, and each text on one line.

@@ -3,9 +3,10 @@ package cli
 import (
 	"encoding/json"
 	"reflect"
+	"strings"
 	"testing"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 func TestYAMLHasTheDataOfJSON(t *testing.T) {
@@ -23,5 +24,13 @@ func TestYAMLHasTheDataOfJSON(t *testing.T) {
 		if err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %#v and %v from %q", text, got, err, document)
 		}
+	}
+}
+
+func TestYAMLKeepsALongTextOnOneLine(t *testing.T) {
+	long := strings.Repeat("some words ", 40) + "more"
+	want := "---\nkey: " + long + "\n"
+	if got, err := yamlOf([]byte(`{"key":"` + long + `"}`)); err != nil || got != want {
+		t.Errorf("got %q and %v, want %q", got, err, want)
 	}
 }
