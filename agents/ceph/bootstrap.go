@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"strconv"
+	"uuid"
 
 	"etcpve/agents/ceph/client"
 	"etcpve/agents/ceph/daemon"
@@ -28,7 +29,7 @@ func (a *Agent) initialize(ctx context.Context, action plan.Action) error {
 			if _, err := os.Stat(a.path(cephconf.AdminKeyring)); !errors.Is(err, fs.ErrNotExist) {
 				return cmp.Or(err, state.Waitf("another node has created the cluster"))
 			}
-			fsid = keyring.NewUUID()
+			fsid = uuid.NewV4().String()
 			if err := a.save(cephconf.BootstrapFile, fsid+"\n"); err != nil {
 				return err
 			}

@@ -7,10 +7,10 @@ import (
 	"os"
 	"reflect"
 	"slices"
+	"uuid"
 
 	"etcpve/agents/ceph/client"
 	"etcpve/agents/ceph/daemon"
-	"etcpve/agents/ceph/keyring"
 	"etcpve/agents/ceph/osddisk"
 	"etcpve/agents/ceph/plan"
 	"etcpve/agents/ceph/state"
@@ -23,7 +23,7 @@ import (
 func (a *Agent) claimOSD(ctx context.Context, action plan.Action) error {
 	s, r := action.OSD, action.Record
 	if r.UUID == "" {
-		r = osddisk.Record{UUID: keyring.NewUUID(), Section: s.Name, Disk: s.Disk, Number: r.Number, Creating: true}
+		r = osddisk.Record{UUID: uuid.NewV4().String(), Section: s.Name, Disk: s.Disk, Number: r.Number, Creating: true}
 		if err := a.disks.Remember(r); err != nil {
 			return err
 		}

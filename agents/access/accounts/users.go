@@ -2,12 +2,12 @@ package accounts
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
+	"uuid"
 
 	"etcpve/agents/access"
 	"etcpve/cfs/format/kept"
@@ -195,19 +195,11 @@ func (a Accounts) token(ctx context.Context, what string, id access.Caller, revo
 	if err != nil || !renew {
 		return "", err
 	}
-	secret = UUID()
+	secret = uuid.NewV4().String()
 	if err := a.keepSecret(ctx, id, secret); err != nil {
 		return "", fmt.Errorf("%s: the token was created, but its secret could not be stored: %w", what, err)
 	}
 	return secret, nil
-}
-
-// UUID returns a random one, of version 4.
-func UUID() string {
-	var b [16]byte
-	_, _ = rand.Read(b[:]) // it never fails
-	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
-	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }
 
 // keepSecret writes the secret of a token, or removes it if it is "".

@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"uuid"
 
 	"etcpve/agents/access"
-	"etcpve/agents/access/accounts"
 	"etcpve/cfs/format/user"
 )
 
@@ -35,7 +35,7 @@ func (u ParameterError) Error() string { return u.Key + ": " + u.Reason }
 
 // Add gives a user a factor, after seeing that it works.
 func (k Keeper) Add(ctx context.Context, name string, realm access.RealmConfig, w Wish) (Added, error) {
-	one := user.Factor{ID: accounts.UUID(), Type: w.Type, Description: w.Description, Created: k.now().Unix()}
+	one := user.Factor{ID: uuid.NewV4().String(), Type: w.Type, Description: w.Description, Created: k.now().Unix()}
 	if w.Type != user.Recovery && w.Description == "" {
 		return Added{}, ParameterError{"description", "a description is required to identify the second factor"}
 	}

@@ -4,7 +4,6 @@ package keyring
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -46,14 +45,6 @@ func NewSecret(ctx context.Context, m *daemon.Machine) (string, error) {
 func IsOld(secret string) bool {
 	decoded, _ := base64.StdEncoding.DecodeString(secret) // what is no key has no type
 	return bytes.HasPrefix(decoded, []byte{1, 0})
-}
-
-// NewUUID returns a random UUID.
-func NewUUID() string {
-	b := make([]byte, 16)
-	rand.Read(b)
-	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
-	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }
 
 // Ensure returns the key of an entity, and creates it with caps if it does not exist.

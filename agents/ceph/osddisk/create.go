@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"uuid"
 
 	"etcpve/agents/ceph/client"
 	"etcpve/agents/ceph/daemon"
@@ -287,7 +288,7 @@ func (s Store) takeDisks(ctx context.Context, fsid string, o cephcluster.OSD, r 
 			}
 		}
 		// Without --yes and --force, LVM refuses a disk that has got a signature since the check.
-		groups[d.Path] = "ceph-" + keyring.NewUUID()
+		groups[d.Path] = "ceph-" + uuid.NewV4().String()
 		if _, err := s.Exec(ctx, "vgcreate", groups[d.Path], d.Path); err != nil {
 			return nil, err
 		}

@@ -8,18 +8,14 @@ import (
 	"encoding/hex"
 	"fmt"
 	"strings"
+	"uuid"
 
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
 // UUID returns a new one, of version 4.
-func UUID() string {
-	var b [16]byte
-	rand.Read(b[:])
-	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80 // version 4, RFC 4122 variant
-	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
-}
+func UUID() string { return uuid.NewV4().String() }
 
 // vendor begins the addresses of a cluster that has not chosen another prefix.
 const vendor = "BC:24:11"

@@ -2,9 +2,9 @@ package snapshot
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
+	"uuid"
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/cfs/format/guest"
@@ -195,8 +195,5 @@ func renewGeneration(main *guest.Section) {
 	if id := main.Get("vmgenid"); id == "" || id == "0" {
 		return
 	}
-	var b [16]byte
-	rand.Read(b[:])
-	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80 // version 4, RFC 4122 variant
-	main.Set("vmgenid", fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:]))
+	main.Set("vmgenid", uuid.NewV4().String())
 }

@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
+	"uuid"
 
 	"etcpve/agents/guest/job"
 	state "etcpve/agents/guest/power"
@@ -359,7 +360,7 @@ func (w *work) create(ctx context.Context, c *guest.Config, to io.Writer) (*vma.
 // identify gives the copy a number, by which the log is found.
 func (w *work) identify() (id [16]byte) {
 	_, _ = rand.Read(id[:]) // never fails
-	w.Log.Printf("started backup task '%x-%x-%x-%x-%x'", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
+	w.Log.Printf("started backup task '%s'", uuid.UUID(id))
 	return id
 }
 

@@ -4,16 +4,14 @@ package apply
 
 import (
 	"context"
-	"crypto/rand"
 	"crypto/subtle"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
+	"uuid"
 
 	"etcpve/agents/kit/lock"
 	"etcpve/cfs/format/refs"
@@ -54,22 +52,13 @@ func Lock(ctx context.Context, tree string, allowPending bool) (token string, er
 		if len(s.Changes) > 0 && !allowPending {
 			return errors.New("configuration has pending changes")
 		}
-		token = newToken()
+		token = uuid.NewV7().String()
 		return draft.Save(filepath.Join(tree, sdn.LockFile), []byte(token), 0o640)
 	})
 	if errors.Is(err, ErrLocked) {
 		return "", errors.New("could not acquire the SDN lock: the configuration is already locked")
 	}
 	return token, err
-}
-
-// newToken returns a version 7 UUID.
-func newToken() string {
-	b := make([]byte, 16)
-	binary.BigEndian.PutUint64(b, uint64(time.Now().UnixMilli())<<16)
-	rand.Read(b[6:])
-	b[6], b[8] = b[6]&0x0f|0x70, b[8]&0x3f|0x80
-	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }
 
 // Unlock removes the lock, whoever holds it.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"uuid"
 
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
@@ -87,7 +88,7 @@ func (f vmxFile) uuid() string {
 		slices.Reverse(b[4:6])
 		slices.Reverse(b[6:8])
 	}
-	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
+	return uuid.UUID(b).String()
 }
 
 // drives returns what is attached to the controllers, the boot disk first.
