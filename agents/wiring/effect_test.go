@@ -96,9 +96,11 @@ func isReadIndirectly(key string) bool {
 // admitsNoEffect matches the help of an option that is only accepted.
 var admitsNoEffect = regexp.MustCompile(`^Accepted|[nN]o effect|without effect|^Not kept`)
 
-// A codeIndex has the words of the string constants in each directory's code. The names in
-// declarations of parameters and keys are left out, and so are help texts.
-type codeIndex map[string]map[string]bool
+// A codeIndex has the string constants of the product's code.
+type codeIndex struct {
+	words map[string]map[string]bool // by directory; without help texts, and the names in declarations of parameters and keys
+	texts map[string][]string        // the directories that have each constant
+}
 
 var (
 	wordOfCode  = regexp.MustCompile(`[\w-]+`)
@@ -106,19 +108,19 @@ var (
 )
 
 func indexCode(t *testing.T) codeIndex {
-	index := codeIndex{}
+	index := codeIndex{words: map[string]map[string]bool{}, texts: map[string][]string{}}
 	err := filepath.WalkDir("../..", func(path string, d fs.DirEntry, err error) error {
 		dir, _ := filepath.Rel("../..", filepath.Dir(path))
 		if err != nil || d.Name() == "node_modules" || d.Name() == ".git" && d.IsDir() {
 			return fs.SkipDir
 		}
-		if index[dir] == nil {
-			index[dir] = map[string]bool{}
+		if index.words[dir] == nil {
+			index.words[dir] = map[string]bool{}
 		}
 		if filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") || slices.Contains(classifiers, dir) {
 			return nil
 		}
-		return indexGo(path, index[dir])
+		return index.addFile(path, dir)
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -126,10 +128,16 @@ func indexCode(t *testing.T) codeIndex {
 	return index
 }
 
-func indexGo(path string, words map[string]bool) error {
+func (index codeIndex) addFile(path, dir string) error {
 	file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
 	if err != nil {
 		return err
+	}
+	for n := range ast.Preorder(file) {
+		if constant, ok := n.(*ast.BasicLit); ok && constant.Kind == token.STRING {
+			text, _ := strconv.Unquote(constant.Value) // the parser has accepted it
+			index.texts[text] = append(index.texts[text], dir)
+		}
 	}
 	ast.Inspect(file, func(n ast.Node) bool {
 		switch n := n.(type) {
@@ -150,7 +158,7 @@ func indexGo(path string, words map[string]bool) error {
 			// A list of names counts, and a sentence does not.
 			if text, err := strconv.Unquote(n.Value); err == nil && n.Kind == token.STRING && !isSentence(text) {
 				for _, word := range wordOfCode.FindAllString(text, -1) {
-					words[word] = true
+					index.words[dir][word] = true
 				}
 			}
 		}
@@ -166,7 +174,7 @@ func isSentence(text string) bool { return sentence.MatchString(text) }
 // reads reports whether code in some directories, or below them, names a key.
 func (index codeIndex) reads(dirs, key string) bool {
 	series := strings.TrimRight(key, "0123456789")
-	for dir, words := range index {
+	for dir, words := range index.words {
 		if (words[key] || words[series]) && slices.ContainsFunc(strings.Fields(dirs), func(d string) bool { return dir == d || strings.HasPrefix(dir, d+"/") }) {
 			return true
 		}
@@ -218,16 +226,38 @@ var filesOfMethods = map[string]string{
 	`/etcpve/alerts`: "alerts.cfg", `/etcpve/maintenance/(policies|update$)`: "maintenance.cfg", `/custom-cpu-models`: "virtual-guest/cpu-models.conf", `/cluster/acme/plugins`: "priv/acme/plugins.cfg", `/etcpve/replication/jobs(/\{vmid\})?$`: "remote-replication.cfg",
 }
 
+var domainName = regexp.MustCompile(`agents/[a-z]+`)
+
+// domainOfText returns the domain whose code has the longest piece of a help text, or "" if several have it.
+func (index codeIndex) domainOfText(help string) string {
+	longest, dirs := 0, ""
+	for text, in := range index.texts {
+		if len(text) < longest || !strings.Contains(help, text) {
+			continue
+		}
+		if len(text) > longest {
+			longest, dirs = len(text), ""
+		}
+		dirs += " " + strings.Join(in, " ")
+	}
+	domains := slices.DeleteFunc(domainName.FindAllString(dirs, -1), func(d string) bool { return d == "agents/tools" }) // tools repeat the help
+	if len(slices.Compact(domains)) != 1 {
+		return ""
+	}
+	return domains[0]
+}
+
 // readersOfMethod are the directories whose code may act on the parameters of a method.
-func readersOfMethod(m *method.Method) string {
+func (index codeIndex) readersOfMethod(m *method.Method) string {
 	dirs := "agents/kit"
 	for _, f := range []any{m.Do, m.Take, m.Upgrade} {
 		if v := reflect.ValueOf(f); !v.IsNil() {
-			file, _ := runtime.FuncForPC(v.Pointer()).FileLine(v.Pointer())
-			name := runtime.FuncForPC(v.Pointer()).Name() + " " + file
-			for _, domain := range regexp.MustCompile(`agents/[a-z]+`).FindAllString(name, -1) {
-				dirs += " " + domain + " " + partners[domain]
+			name := runtime.FuncForPC(v.Pointer()).Name()
+			domain := domainName.FindString(name)
+			if strings.Contains(name, "agents/kit/method.") { // a wrapper, such as method.Silent
+				domain = index.domainOfText(m.Text)
 			}
+			dirs += " " + domain + " " + partners[domain]
 		}
 	}
 	for pattern, file := range filesOfMethods {
@@ -270,7 +300,7 @@ func TestEveryOptionHasAnEffectOrAWarning(t *testing.T) {
 	}
 	p := env{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
 	for _, m := range p.methods(access.NewAuthenticator(p.Tree), slog.New(slog.DiscardHandler)) {
-		check(m.At, readersOfMethod(&m), m.Keys.Without(method.Names(m.Path())...))
+		check(m.At, index.readersOfMethod(&m), m.Keys.Without(method.Names(m.Path())...))
 	}
 	for _, o := range noeffect.Options {
 		if !used[o] {
