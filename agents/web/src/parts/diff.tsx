@@ -36,7 +36,7 @@ function common(a: string[], b: string[]): [number, number][] {
 		}
 	}
 	const pairs: [number, number][] = [];
-	for (let [i, k] = [0, 0]; i < a.length && k < b.length; ) {
+	for (let [i, k] = [0, 0]; i < a.length && k < b.length;) {
 		if (a[i] === b[k]) pairs.push([i++, k++]);
 		else if (length(i + 1, k) >= length(i, k + 1)) i++;
 		else k++;

@@ -181,7 +181,7 @@ async function loginAside(realm: string) {
 	const aside = window.open(await providerURL(realm), "_blank", "popup");
 	if (!aside) throw new Refusal(0, t("allowPopup"));
 	aside.opener = null;
-	for (const end = Date.now() + 5 * 60_000; Date.now() < end && snapshot().expired; ) {
+	for (const end = Date.now() + 5 * 60_000; Date.now() < end && snapshot().expired;) {
 		await new Promise((done) => setTimeout(done, 1000));
 		const user = await session.resume().catch(() => undefined);
 		if (user) admit(user);
