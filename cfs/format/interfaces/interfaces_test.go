@@ -2,6 +2,7 @@ package interfaces
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -73,7 +74,20 @@ func TestWhatCannotBe(t *testing.T) {
 	}
 }
 
+func TestAValueCannotSwallowTheNextLine(t *testing.T) {
+	for key, want := range map[string]string{"link-type": "link-type: the value must not end in a backslash", "comments": "<nil>"} {
+		f := Parse("iface eth0\niface bond0\n bond-slaves eth0\n bond-mode active-backup\n mtu 1400\n", nil)
+		f.Interfaces["bond0"].Set[key] = `eth0\`
+		if text, err := f.Patch(); fmt.Sprint(err) != want {
+			t.Errorf("%s: got the error %v, want %s, for\n%s", key, err, want, text)
+		}
+	}
+}
+
 func FuzzParse(f *testing.F) {
+	f.Add(`iface t u \ 1`)
+	f.Add("iface eth0\f#")
+	f.Add(`source a\\`)
 	f.Add(file)
 	f.Add("-tcp")
 	f.Add("iface eth0 inet manual\n\tpost-up true \\\n\t")

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"etcpve/cfs/format/text"
 )
@@ -23,7 +25,7 @@ func statements(content string) (all []statement) {
 		word, _, _ := strings.Cut(strings.ReplaceAll(line, "\t", " "), " ")
 		rest := strings.TrimSpace(strings.ReplaceAll(line[len(word):], "\t", " "))
 		s := statement{number: first, last: last, text: line, word: word, rest: rest}
-		if value, _, found := strings.Cut(rest, " #"); found && s.mayEndInComment() {
+		if value, found := cutComment(rest); found && s.mayEndInComment() {
 			s.rest, s.hasComment = strings.TrimSpace(value), true
 		}
 		all = append(all, s)
@@ -32,14 +34,29 @@ func statements(content string) (all []statement) {
 	for _, line := range text.Lines(content) {
 		first, last = cmp.Or(first, line.Number), line.Number
 		words := before + strings.TrimSpace(line.Words())
-		if rest, goesOn := strings.CutSuffix(words, `\`); goesOn && !strings.HasPrefix(words, "#") {
-			before = rest
+		if isContinued(words) {
+			before = strings.TrimSuffix(words, `\`)
 		} else {
 			end(strings.TrimSpace(words)) // a blank line may follow a backslash
 		}
 	}
 	end(strings.TrimSpace(before))
 	return all
+}
+
+// cutComment returns the text before a '#' that follows any kind of blank.
+func cutComment(words string) (before string, found bool) {
+	for i, r := range words {
+		if unicode.IsSpace(r) && strings.HasPrefix(words[i+utf8.RuneLen(r):], "#") {
+			return words[:i], true
+		}
+	}
+	return words, false
+}
+
+// isContinued reports whether a line, without blanks around it, goes on in the next one.
+func isContinued(line string) bool {
+	return strings.HasSuffix(line, `\`) && !strings.HasPrefix(line, "#")
 }
 
 // mayEndInComment reports whether the statement takes only names, numbers and addresses. Classic

@@ -32,6 +32,9 @@ func (f *File) Encode() (string, error) {
 		return "", err
 	}
 	for _, l := range f.Lines {
+		if err := checkLineEnd(l.Text); err != nil {
+			return "", err
+		}
 		if first := statements(l.Text); len(first) > 0 && !first[0].endsStanza() { // it would become an option of the stanza before it
 			return "", fmt.Errorf("the line %q belongs to no interface", l.Text)
 		}
@@ -150,7 +153,7 @@ var ovs = []string{"ovs_type", "ovs_ports", "ovs_bridge", "ovs_mtu", "ovs_option
 var silent = []string{"method", "method6", "address", "address6", "netmask", "netmask6", "cidr", "cidr6", "gateway", "gateway6",
 	"broadcast", "broadcast6", "comments", "comments6", "uplink-id", "ovs_tag"}
 
-// checkWritable returns a *text.ValueError for a name or setting that would add a line.
+// checkWritable returns a *text.ValueError for a name or setting that would add a line, or join two.
 func (i *Interface) checkWritable(name string) error {
 	err := text.CheckWord("iface", name)
 	for _, key := range slices.Sorted(maps.Keys(i.Set)) {
@@ -158,7 +161,18 @@ func (i *Interface) checkWritable(name string) error {
 			err = cmp.Or(err, text.CheckValue(key, i.Set[key], ""))
 		}
 	}
+	for _, line := range i.lines(name) {
+		err = cmp.Or(err, checkLineEnd(line))
+	}
 	return err
+}
+
+// checkLineEnd returns a *text.ValueError for a line that the next one would continue.
+func checkLineEnd(line string) error {
+	if line = strings.TrimSpace(line); isContinued(line) {
+		return &text.ValueError{Key: strings.Fields(line)[0], Reason: "the value must not end in a backslash"}
+	}
+	return nil
 }
 
 // write writes the stanzas of an interface.
