@@ -1,6 +1,7 @@
 package upid
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -91,11 +92,22 @@ func TestGoldenTaskStatus(t *testing.T) {
 	}
 }
 
+// FuzzParse expects an identifier to be written as it was read. Only its numbers get their usual
+// form: upper case, and no leading zero beyond eight digits.
 func FuzzParse(f *testing.F) {
 	f.Add(sample.String())
+	f.Add("UPID:n:00000abc:003456789:6900000B:t::k:")
 	f.Fuzz(func(t *testing.T, s string) {
-		if u, err := Parse(s); err == nil && !strings.EqualFold(u.String(), s) {
-			t.Errorf("%q is written %q", s, u)
+		u, err := Parse(s)
+		if err != nil {
+			return
+		}
+		fields := strings.Split(s, ":")
+		for i := 2; i <= 4; i++ {
+			fields[i] = fmt.Sprintf("%08s", strings.ToUpper(strings.TrimLeft(fields[i], "0")))
+		}
+		if want := strings.Join(fields, ":"); u.String() != want {
+			t.Errorf("%q is written %q, want %q", s, u, want)
 		}
 	})
 }
