@@ -85,6 +85,16 @@ func desktop(t *testing.T, dir string) (name string) {
 	return ":" + strings.TrimSpace(number)
 }
 
+// TestTheViewerFileEscapesTheSubject: SPICE wants a backslash before a comma in the subject, and the
+// file's format another one before that. Only newer viewers refuse a file without it.
+func TestTheViewerFileEscapesTheSubject(t *testing.T) {
+	const want = `host-subject=OU=Nodes\\, all,CN=n1` + "\n"
+	status, file := newRig(t).Ask("POST", "/api2/spiceconfig/nodes/n1/spiceshell", resttest.Root, nil)
+	if status != 200 || !strings.Contains(file, want) {
+		t.Errorf("got status %d and this file, want the line %q in it:\n%s", status, want, file)
+	}
+}
+
 // TestAScreenIsSeenBySPICE lets remote-viewer open what the API answers.
 func TestAScreenIsSeenBySPICE(t *testing.T) {
 	system.Test(t)
