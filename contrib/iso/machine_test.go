@@ -21,6 +21,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"etcpve/fixtures/await"
+	"etcpve/fixtures/guardian"
 	"etcpve/fixtures/lab"
 	"etcpve/fixtures/loopback"
 )
@@ -221,13 +222,11 @@ func powerOn(t *testing.T, lan network, hardware ...[]string) *machine {
 	}
 	defer screen.Close()
 	qemu := exec.Command(argv[0], argv[1:]...)
-	qemu.Stdout, qemu.Stderr, qemu.SysProcAttr = screen, screen, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	qemu.Stdout, qemu.Stderr = screen, screen
 	if m.keyboard, err = qemu.StdinPipe(); err != nil {
 		t.Fatal(err)
 	}
-	if err := qemu.Start(); err != nil {
-		t.Fatal(err)
-	}
+	guardian.StartChild(t, qemu)
 	m.cutPower = sync.OnceFunc(func() { _, _ = qemu.Process.Kill(), qemu.Wait() }) // it may have ended
 	t.Cleanup(m.cutPower)
 	t.Logf("the console is in %s: %s", m.screen, qemu)

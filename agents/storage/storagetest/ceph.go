@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"etcpve/fixtures/await"
+	"etcpve/fixtures/guardian"
 	"etcpve/fixtures/loopback"
 )
 
@@ -53,7 +54,7 @@ func StartCeph(t *testing.T) (tree string) {
 	t.Setenv("CEPH_CONF", tree+"/ceph.conf")
 	start := func(program, id string) {
 		daemon := exec.CommandContext(t.Context(), program, "-f", "-i", id)
-		startChild(t, daemon)
+		guardian.StartChild(t, daemon)
 		t.Cleanup(func() { _ = daemon.Wait() }) // it is killed
 	}
 	Sh(t, "cd '%s'; mkdir mon mgr osd; ceph-mon -i a --mkfs", tree)

@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/wait"
 	"etcpve/agents/storage"
+	"etcpve/fixtures/guardian"
 )
 
 // A neighbour is another guest on the storage, whose QEMU keeps writing to the first MiB of its disk.
@@ -32,7 +33,7 @@ func (s scene) startNeighbour() neighbour {
 	s.must(err)
 	out, err := qemu.StdoutPipe()
 	s.must(err)
-	startChild(s.T, qemu)
+	guardian.StartChild(s.T, qemu)
 	answers, patterns, failures := bufio.NewReader(out), map[int]int{}, 0
 	write := func(n int) {
 		offset := n % neighbourBlocks * neighbourBlock

@@ -8,11 +8,11 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	"etcpve/agents/network/sdn/ipam"
 	"etcpve/cfs/format/sdn"
+	"etcpve/fixtures/guardian"
 	"etcpve/fixtures/loopback"
 	"etcpve/fixtures/system"
 )
@@ -36,8 +36,7 @@ func (c *cluster) startPowerDNS(number byte) (url string, dig func(question ...s
 	server := exec.CommandContext(ctx, program, "--no-config", "--socket-dir="+dir, "--launch=gsqlite3", "--gsqlite3-database="+dir+"/db", "--gsqlite3-pragma-synchronous=0",
 		"--local-address="+host, "--local-port="+dnsPort, "--api=yes", "--api-key=s3cret", "--webserver-address="+host, "--webserver-port="+apiPort, "--webserver-allow-from=127.0.0.0/8",
 		"--security-poll-suffix=", "--cache-ttl=0", "--query-cache-ttl=0", "--negquery-cache-ttl=0", "--zone-cache-refresh-interval=0", "--disable-syslog")
-	server.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	c.must(server.Start())
+	guardian.StartChild(c, server)
 	c.Cleanup(func() {
 		cancel()
 		_ = server.Wait()

@@ -7,10 +7,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
-	"syscall"
 	"testing"
 	"time"
+
+	"etcpve/fixtures/guardian"
 )
 
 // patience is how long one step of a server's start may take.
@@ -56,20 +56,9 @@ func (p processes) start(cmd *exec.Cmd) {
 	must(p.t, err)
 	defer output.Close()
 	cmd.Env = append(cmd.Env, p.environment()...)
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = output, output, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	started, ended := make(chan error), make(chan struct{})
-	go func() {
-		defer close(ended)
-		runtime.LockOSThread() // Pdeathsig comes when this thread ends
-		defer runtime.UnlockOSThread()
-		started <- cmd.Start()
-		_ = cmd.Wait() // it reports the signal
-	}()
-	must(p.t, <-started)
-	p.t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		<-ended
-	})
+	cmd.Stdout, cmd.Stderr = output, output
+	guardian.StartChild(p.t, cmd)
+	p.t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() }) // Wait reports the signal
 }
 
 func (p processes) startMinIO(program, address string) {
