@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"etcpve/cfs/format/members"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/membership"
 )
@@ -82,4 +83,18 @@ func TestAGossipKeyIsRefusedIfShortOrUnknownToANode(t *testing.T) {
 	b.stop()
 	gossipAs(b)
 	a.eventually("refusing a key", func() bool { return strings.Contains(refusal(minGossipKeyLen), "upgrade n2") })
+}
+
+func TestTheRollHasTheAnnouncedProtocols(t *testing.T) {
+	a, b := two(t)
+	announces := func(protocol int) func() bool {
+		return func() bool {
+			n := a.cluster.Roll().Nodes[1]
+			return n.Online && n.Protocol == protocol
+		}
+	}
+	a.eventually("seeing the protocol of n2", announces(members.Protocol))
+	b.stop()
+	gossipAs(b)
+	a.eventually("seeing n2 without a protocol", announces(0))
 }

@@ -13,6 +13,7 @@ import (
 
 	"etcpve/cfs/command"
 	"etcpve/cfs/format/corosync"
+	"etcpve/cfs/format/members"
 	"etcpve/cfs/join"
 	"etcpve/cfs/layout/freebind"
 	"etcpve/cfs/membership"
@@ -212,18 +213,28 @@ const announcedKeyLen = 16
 const featureGossipKey = 1
 
 // announcement returns what the others learn when this node arrives: the newest format of commands
-// that it reads, the start of the sum of its key, and a byte of features. Older releases announce less.
+// that it reads, the start of the sum of its key, a byte of features, and its protocol number. Older
+// releases announce less, and ignore what they do not know.
 func (c *Cluster) announcement() []byte {
 	announced := []byte{command.NewestFormat}
 	if cert, err := c.config.Home.Certificate(); err == nil {
 		announced = append(announced, join.KeyOf(cert.RawSubjectPublicKeyInfo)[:announcedKeyLen]...)
-		announced = append(announced, featureGossipKey)
+		announced = append(announced, featureGossipKey, members.Protocol)
 	}
 	return announced
 }
 
 func hasFeature(announced []byte, feature byte) bool {
 	return len(announced) > 1+announcedKeyLen && announced[1+announcedKeyLen]&feature != 0
+}
+
+// announcedProtocol returns the protocol number in an announcement, and 0 if it has none.
+func announcedProtocol(announced []byte) int {
+	const position = 1 + announcedKeyLen + 1
+	if len(announced) <= position {
+		return 0
+	}
+	return int(announced[position])
 }
 
 // mayGossip reports whether a machine is a member, and not one that had a member's name before.

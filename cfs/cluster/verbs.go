@@ -262,6 +262,8 @@ type Member struct {
 	Online  bool   `json:"online"`
 	Role    string `json:"role"` // voter, learner, or none yet
 	Links   []Link `json:"links"`
+	// Protocol is the number that an online node announces. Only Roll sets it.
+	Protocol int `json:"-"`
 }
 
 // Roll says which nodes there are and whether they answer, as .members does. That is read all
@@ -269,9 +271,14 @@ type Member struct {
 func (c *Cluster) Roll() Report {
 	d, alive := c.Definition(), c.Alive()
 	r := Report{Cluster: d.Cluster, Version: d.Version, Quorate: c.order.Status().Quorate}
+	announced := map[string][]byte{}
+	if gossip := c.speaker(); gossip != nil {
+		announced = gossip.Announced()
+	}
 	for _, n := range d.Nodes {
 		if !n.Witness {
-			r.Nodes = append(r.Nodes, Member{Name: n.Name, ID: n.ID, Address: n.Address(), Online: slices.Contains(alive, n.Name)})
+			r.Nodes = append(r.Nodes, Member{Name: n.Name, ID: n.ID, Address: n.Address(), Online: slices.Contains(alive, n.Name),
+				Protocol: announcedProtocol(announced[n.Name])})
 		}
 	}
 	return r

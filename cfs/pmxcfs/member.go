@@ -147,7 +147,7 @@ func (d *daemon) members() virtual.Cluster {
 	r := d.cluster.Roll()
 	c := virtual.Cluster{Name: r.Cluster, Config: int(r.Version), Quorate: r.Quorate}
 	for _, n := range r.Nodes { // the quorum device is no node
-		c.Nodes = append(c.Nodes, virtual.Member{Name: n.Name, ID: int(n.ID), Online: n.Online, IP: n.Address})
+		c.Nodes = append(c.Nodes, virtual.Member{Name: n.Name, ID: int(n.ID), Online: n.Online, IP: n.Address, Protocol: n.Protocol})
 	}
 	d.shown.Lock()
 	defer d.shown.Unlock()

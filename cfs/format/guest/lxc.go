@@ -26,6 +26,7 @@ var lxcTable = s.Keys{
 	"hostname":      s.Named("dns-name").Long(255).Help("Host name of the container."),
 	"lock":          s.Choice("backup", "create", "destroyed", "disk", "fstrim", "migrate", "mounted", "rollback", "snapshot", "snapshot-delete").OwnedByProduct().Help("The operation that has locked the guest. Other operations on a locked guest are refused."),
 	"memory":        s.Integer().Min(16).Else(512).Help("Memory limit of the container in MiB."),
+	"meta":          s.Nested(metaKeys.Without("creation-qemu")).Help("The container's identity, and the time of its creation. It is set automatically."),
 	"mp[0-255]":     s.Nested(mountKeys).Help("A mount point: a volume, a host device, or a host directory (bind mount)."),
 	"nameserver":    s.Named("lxc-ip-with-ll-iface-list").Help("DNS servers of the container; the default is the node's."),
 	"net[0-31]":     s.Nested(interfaceKeys).Help("A network device, such as name=eth0,bridge=vmbr0,ip=dhcp."),

@@ -53,10 +53,10 @@ var qemuTable = s.Keys{
 	"keyboard":              s.Choice("de", "de-ch", "da", "en-gb", "en-us", "es", "fi", "fr", "fr-be", "fr-ca", "fr-ch", "hu", "is", "it", "ja", "lt", "mk", "nl", "no", "pl", "pt", "pt-br", "sv", "sl", "tr").Help("Keyboard layout of the VM's VNC server."),
 	"kvm":                   s.Bool().Else(1).Help("Use KVM hardware virtualization. With 0, the CPU is emulated, which is much slower."),
 	"localtime":             s.Bool().Help("Run the VM's real-time clock in local time instead of UTC. The default is 1 for Windows guests."),
-	"lock":                  s.Choice("backup", "clone", "create", "migrate", "rollback", "snapshot", "snapshot-delete", "suspending", "suspended").OwnedByProduct().Help("The operation that has locked the guest. Other operations on a locked guest are refused."),
+	"lock":                  s.Choice("backup", "clone", "create", "import", "migrate", "rollback", "snapshot", "snapshot-delete", "suspending", "suspended").OwnedByProduct().Help("The operation that has locked the guest. Other operations on a locked guest are refused."),
 	"machine":               s.Nested(machineKeys).Help("QEMU machine type, which selects the chipset, and its options."),
 	"memory":                s.Nested(memoryKeys).Help("Memory of the VM in MiB; the default is 512."),
-	"meta":                  s.Nested(metaKeys).Help("Time and QEMU version of the VM's creation. It is set automatically."),
+	"meta":                  s.Nested(metaKeys).Help("The VM's identity, and the time and QEMU version of its creation. It is set automatically."),
 	"migrate_downtime":      s.Number().Min(0).Else("0.1").Help("Maximum time for which a live migration pauses the VM, in seconds."),
 	"migrate_speed":         s.Integer().Min(0).Else(0).Help("Bandwidth limit of a migration in MB/s; 0 means unlimited."),
 	"name":                  s.Named("dns-name").Help("Name of the VM, in the form of a DNS name. Cloud-init uses it as the host name."),
@@ -192,6 +192,8 @@ var (
 	metaKeys   = s.Keys{
 		"creation-qemu": s.Matching(`\d+(\.\d+)+`).Help("QEMU version when the VM was created."),
 		"ctime":         s.Integer().Min(0).Help("When the VM was created, in seconds since 1970."),
+		"rtime":         IdentityKeys["rtime"],
+		"uid":           IdentityKeys["uid"],
 	}
 	numaKeys = s.Keys{
 		"cpus":      s.Matching(ranges).Must().Help("The VM's CPUs in this NUMA node, such as 0-3;8."),

@@ -35,3 +35,17 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestOlder(t *testing.T) {
+	for text, want := range map[string][]string{
+		`{"nodename": "a", "protocol": 2}`: nil,
+		`{"nodename": "a"}`:                {"a"},
+		`{"nodename": "a", "protocol": 2, "nodelist": {"a": {"online": 1}, "b": {"online": 1, "protocol": 3}, "c": {"online": 0}}}`: nil,
+		`{"nodename": "a", "protocol": 2, "nodelist": {"c": {"online": 1}, "b": {"online": 1, "protocol": 1}}}`:                     {"b", "c"},
+	} {
+		m, err := Parse([]byte(text))
+		if got := m.Older(2); err != nil || !reflect.DeepEqual(got, want) || m.AllAnnounce(2) != (want == nil) {
+			t.Errorf("%s: Older(2) = %v, %v, want %v", text, got, err, want)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
+	"etcpve/cfs/format/members"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/status"
 	"etcpve/cfs/tree"
@@ -11,10 +12,11 @@ import (
 
 // A Member is one node of the cluster.
 type Member struct {
-	Name   string
-	ID     int
-	Online bool
-	IP     string
+	Name     string
+	ID       int
+	Online   bool
+	IP       string
+	Protocol int // 0 if it announces none
 }
 
 // Cluster is what .members and .version say of the cluster. Without nodes it is
@@ -37,7 +39,7 @@ func number(b bool) int {
 // Members renders .members, as node sees it.
 func Members(node string, c Cluster) []byte {
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "{\n\"nodename\": %q,\n\"version\": %d", node, c.Change)
+	fmt.Fprintf(&b, "{\n\"nodename\": %q,\n\"version\": %d,\n\"protocol\": %d", node, c.Change, members.Protocol)
 	if len(c.Nodes) == 0 {
 		b.WriteString("\n}\n")
 		return b.Bytes()
@@ -51,6 +53,9 @@ func Members(node string, c Cluster) []byte {
 		fmt.Fprintf(&b, "  %q: { \"id\": %d, \"online\": %d", n.Name, n.ID, number(n.Online))
 		if n.IP != "" {
 			fmt.Fprintf(&b, ", \"ip\": %q", n.IP)
+		}
+		if n.Protocol != 0 {
+			fmt.Fprintf(&b, ", \"protocol\": %d", n.Protocol)
 		}
 		b.WriteByte('}')
 	}

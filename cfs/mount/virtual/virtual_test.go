@@ -15,16 +15,16 @@ import (
 
 func TestFormsAreThoseOfPmxcfs(t *testing.T) {
 	for _, c := range []struct{ name, got, want string }{
-		{"standalone .members", string(Members("c1", Cluster{})), "{\n\"nodename\": \"c1\",\n\"version\": 0\n}\n"},
+		{"standalone .members", string(Members("c1", Cluster{})), "{\n\"nodename\": \"c1\",\n\"version\": 0,\n\"protocol\": 1\n}\n"},
 		{"empty .vmlist", string(renderGuests(1, nil)), "{\n\"version\": 1\n\n}\n"},
 		{".vmlist", string(renderGuests(4, []tree.Guest{
 			{Guest: layout.Guest{VMID: 100, Node: "n1", Kind: layout.QEMU}, Version: 2},
 			{Guest: layout.Guest{VMID: 101, Node: "n2", Kind: layout.LXC}, Version: 4},
 		})), "{\n\"version\": 4,\n\"ids\": {\n\"100\": { \"node\": \"n1\", \"type\": \"qemu\", \"version\": 2 },\n\"101\": { \"node\": \"n2\", \"type\": \"lxc\", \"version\": 4 }}\n\n}\n"},
 		{".members", string(Members("n1", Cluster{Name: "lab", Config: 3, Change: 5, Quorate: true, Nodes: []Member{
-			{"n1", 1, true, "10.0.0.1"}, {"n2", 2, false, ""},
-		}})), "{\n\"nodename\": \"n1\",\n\"version\": 5,\n\"cluster\": { \"name\": \"lab\", \"version\": 3, \"nodes\": 2, \"quorate\": 1 },\n\"nodelist\": {\n" +
-			"  \"n1\": { \"id\": 1, \"online\": 1, \"ip\": \"10.0.0.1\"},\n  \"n2\": { \"id\": 2, \"online\": 0}\n  }\n}\n"},
+			{"n1", 1, true, "10.0.0.1", 1}, {"n2", 2, false, "", 0},
+		}})), "{\n\"nodename\": \"n1\",\n\"version\": 5,\n\"protocol\": 1,\n\"cluster\": { \"name\": \"lab\", \"version\": 3, \"nodes\": 2, \"quorate\": 1 },\n\"nodelist\": {\n" +
+			"  \"n1\": { \"id\": 1, \"online\": 1, \"ip\": \"10.0.0.1\", \"protocol\": 1},\n  \"n2\": { \"id\": 2, \"online\": 0}\n  }\n}\n"},
 	} {
 		if c.got != c.want {
 			t.Errorf("%s:\n%s\nwant:\n%s", c.name, c.got, c.want)

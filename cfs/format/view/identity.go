@@ -1,0 +1,56 @@
+package view
+
+import (
+	"errors"
+	"io/fs"
+
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
+)
+
+// AllAnnounce reports whether every online member announces at least a protocol number of package
+// members. It is false if that is not known. A tree that is a plain directory has no older member.
+func (v *View) AllAnnounce(protocol int) bool {
+	m, err := v.Members()
+	if err != nil {
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	return m.AllAnnounce(protocol)
+}
+
+// GuestWithUID returns the lowest VMID, other than except, whose file has a uid, and 0 if there is none.
+func (v *View) GuestWithUID(uid string, except uint32) (uint32, error) {
+	if uid == "" {
+		return 0, nil
+	}
+	guests, err := v.Guests()
+	if err != nil {
+		return 0, err
+	}
+	for _, g := range guests {
+		content, err := v.guestText(g)
+		if err != nil {
+			return 0, err
+		}
+		if g.VMID != except && guest.IdentityIn(content).UID == uid {
+			return g.VMID, nil
+		}
+	}
+	return 0, nil
+}
+
+// guestText returns the file of a guest that may have moved since it was listed, and "" if it was deleted.
+func (v *View) guestText(g layout.Guest) (string, error) {
+	content, err := v.Read(g.Path())
+	if !isMissing(err) {
+		return string(content), err
+	}
+	moved, found, err := v.Locate(g.VMID)
+	if err != nil {
+		return "", err
+	}
+	if !found {
+		return "", nil
+	}
+	return v.Text(moved.Path())
+}
