@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/qemu/live/hotplug"
 	"etcpve/agents/qemu/live/hotplug/apply"
 	"etcpve/agents/qemu/live/record"
+	"etcpve/agents/qemu/live/state"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/prepare/cgroup"
 	"etcpve/agents/qemu/prepare/cloudinit"
@@ -50,6 +51,9 @@ func (a *Agent) inEffect(ctx context.Context, vmid uint32, desired cmdline.Confi
 	config := maps.Clone(r.Config)
 	if config[key] = desired[key]; config[key] == "" {
 		delete(config, key)
+	}
+	if r.ProxmoxMachine != "" {
+		config = state.Resumption{Machine: r.ProxmoxMachine, Arrives: true}.On(config)
 	}
 	h, err = a.hostWith(r.Accel, config)
 	return a.guestOf(ctx, vmid, config), h, err

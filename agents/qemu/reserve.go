@@ -36,7 +36,7 @@ func (a *Agent) raise(ctx context.Context, vmid uint32, action Action, d Desired
 		return command, err
 	}
 	// Written first, so that whatever ends this agent now, the next one finds its VM.
-	rec := record.Record{Config: d.Config, Accel: accel, Warnings: command.Warnings, Confinement: describeConfinement(command)}
+	rec := record.Record{Config: d.Config, Accel: accel, ProxmoxMachine: from.ProxmoxMachine(), Warnings: command.Warnings, Confinement: describeConfinement(command)}
 	if command.LargerStore {
 		rec.Config = maps.Clone(d.Config)
 		rec.Config["efidisk0"] = withLargerStore(d.Config["efidisk0"])

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -31,7 +32,11 @@ func (p Node) Hardware(ctx context.Context, vmid uint32) (on guestkit.Hardware, 
 	if err != nil {
 		return on, err
 	}
-	on.Machine = strings.TrimSuffix(on.Machine, "-machine")
+	r, _, err := p.Record(vmid)
+	if err != nil {
+		return on, err
+	}
+	on.Machine = cmp.Or(r.ProxmoxMachine, strings.TrimSuffix(on.Machine, "-machine"))
 	process, _, err := p.Process(vmid)
 	if err != nil {
 		return on, err
@@ -43,8 +48,8 @@ func (p Node) Hardware(ctx context.Context, vmid uint32) (on guestkit.Hardware, 
 	if i := slices.Index(argv, "-cpu"); i >= 0 && i+1 < len(argv) {
 		on.CPU = argv[i+1]
 	}
-	on.HostMTU, err = p.hostMTU(ctx, vmid)
-	return on, err
+	on.HostMTU = p.hostMTU(ctx, vmid, r)
+	return on, nil
 }
 
 // Behind returns the settings that a running VM has otherwise than its configuration, with
@@ -58,11 +63,7 @@ func (p Node) Behind(c *guest.Config) (map[string]string, error) {
 }
 
 // hostMTU lists the MTU of the NICs that have one to offer, as "net0=1500".
-func (p Node) hostMTU(ctx context.Context, vmid uint32) (string, error) {
-	r, _, err := p.Record(vmid)
-	if err != nil {
-		return "", err
-	}
+func (p Node) hostMTU(ctx context.Context, vmid uint32, r record.Record) string {
 	var nics []string
 	for _, key := range slices.Sorted(maps.Keys(r.Config)) {
 		if model, _, _ := strings.Cut(r.Config[key], "="); !strings.HasPrefix(key, "net") || model != "virtio" {
@@ -74,7 +75,7 @@ func (p Node) hostMTU(ctx context.Context, vmid uint32) (string, error) {
 			nics = append(nics, fmt.Sprintf("%s=%d", key, mtu))
 		}
 	}
-	return strings.Join(nics, ","), nil
+	return strings.Join(nics, ",")
 }
 
 // ResumeFrom lets the next start of a VM on this node begin in a saved state, or

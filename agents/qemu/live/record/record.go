@@ -44,6 +44,10 @@ type Record struct {
 	Moving   []string       `json:"moving,omitempty"`   // keys of disks whose volume a task exchanges
 	Warnings []string       `json:"warnings,omitempty"` // what this QEMU could not do as configured
 
+	// ProxmoxMachine is the machine type of a guest that has not booted since Proxmox VE ran it. Its
+	// hardware follows that type, and so must all that is plugged in, and every later state.
+	ProxmoxMachine string `json:"proxmoxMachine,omitempty"`
+
 	Confinement string `json:"confinement,omitempty"` // what restricts QEMU, or why nothing does
 
 	Conntrack bool `json:"conntrack,omitempty"` // a live migration takes its tracked connections along

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -20,16 +21,24 @@ type Resumption struct {
 	Arrives   bool `json:"-"` // it comes from another node instead of a volume
 }
 
-// pinned reports whether the machine type says which rules made the guest's
-// hardware, as it does where Proxmox VE saved the state: its QEMU adds "+pveN" to
-// the type, and what came before that noted no CPU. A state that was saved here
-// has hardware by the rules of the guest's configuration, on whatever version the
-// QEMU of the node was.
-//
-// Without a state there is no hardware to be kept.
-func (r Resumption) pinned() bool {
-	return strings.Contains(r.Machine, "+pve") || r.CPU == "" || !r.Waits()
+// ProxmoxMachine returns the machine type of a state that Proxmox VE has saved or sends, and "" for any other.
+// Proxmox VE adds "+pveN" to the type; its releases before that noted no CPU.
+func (r Resumption) ProxmoxMachine() string {
+	switch {
+	case !r.Waits() || r.Machine == "":
+		return ""
+	case cmdline.IsProxmoxMachine(r.Machine):
+		return r.Machine
+	case r.CPU == "":
+		return strings.TrimSuffix(r.Machine, ".pxe") + "+pve0"
+	}
+	return ""
 }
+
+// pinned reports whether the machine type says which rules make the guest's hardware, as it does
+// for a state of Proxmox VE and for a boot on another machine. A state that was saved here has
+// hardware by the rules of the guest's configuration, on whatever version the node's QEMU was.
+func (r Resumption) pinned() bool { return r.ProxmoxMachine() != "" || !r.Waits() }
 
 // Waits reports whether QEMU has to wait for a state.
 func (r Resumption) Waits() bool { return r.Volume != "" || r.Arrives }
@@ -38,10 +47,13 @@ func (r Resumption) Waits() bool { return r.Volume != "" || r.Arrives }
 func (r Resumption) On(c cmdline.Config) cmdline.Config {
 	c = maps.Clone(c)
 	c[cmdline.RunningMTU] = r.HostMTU
-	if r.Machine == "" || !r.pinned() {
-		return c
+	delete(c, cmdline.RunningMachine)
+	if r.Waits() {
+		c[cmdline.RunningMachine] = cmp.Or(r.ProxmoxMachine(), r.Machine)
 	}
-	c["machine"] = r.machine(c["machine"])
+	if r.Machine != "" && r.pinned() {
+		c[cmdline.ConfiguredMachine], c["machine"] = c["machine"], r.machine(c["machine"])
+	}
 	return c
 }
 

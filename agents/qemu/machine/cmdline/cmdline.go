@@ -178,7 +178,7 @@ func Build(g Guest, h Host) (Command, error) {
 	}
 	steps := []func() error{
 		b.identity, b.firmware, b.cpus, b.display, b.cpu, b.memory, b.iothreads, b.chipset,
-		b.usb, b.hostpci, b.graphics, b.extras, b.drives, b.nics, b.clock, b.machineOption, b.confinement, b.verbatim,
+		b.usb, b.hostpci, b.graphics, b.extras, b.drives, b.nics, b.clock, b.machineOption, b.directories, b.confinement, b.verbatim,
 	}
 	for _, step := range steps {
 		if err := step(); err != nil {
@@ -260,9 +260,7 @@ func (b *builder) chipset() error {
 	if !b.machine.ARM {
 		b.sleepStates()
 	}
-	if err := b.bridgeHotplug(); err != nil {
-		return err
-	}
+	b.bridgeHotplug()
 	if err := b.bridges(); err != nil {
 		return err
 	}
@@ -296,16 +294,11 @@ func (b *builder) sleepStates() {
 // bridgeHotplug keeps the slots that a Linux guest on a q35 counts, and names its
 // NICs by, as they were when it was made: QEMU 6.1 changed them for all machines
 // without a version.
-func (b *builder) bridgeHotplug() error {
-	meta, err := b.config.Options("meta", "")
-	if err != nil {
-		return err
-	}
-	made := machine.VersionOf(meta["creation-qemu"])
-	if b.machine.Q35 && b.machine.Version == machine.Latest && b.config["ostype"] == "l26" && !made.AtLeast(6, 1) {
+func (b *builder) bridgeHotplug() {
+	hasChanged := b.configuredMachine().Version == machine.Latest && b.machine.Pinned(6, 1) && !b.createdWith().AtLeast(6, 1)
+	if b.machine.Q35 && b.config["ostype"] == "l26" && hasChanged {
 		b.arg("-global", "ICH9-LPC.acpi-pci-hotplug-with-bridge-support=off")
 	}
-	return nil
 }
 
 // vista is the first Windows that keeps its time by other clocks than the PIT and

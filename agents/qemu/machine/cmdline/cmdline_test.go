@@ -143,7 +143,7 @@ func TestBuild(t *testing.T) {
 			"-device vfio-pci,host=0000:01:00.0,id=hostpci0.0,bus=ich9-pcie-port-1,addr=0x0.0,multifunction=on,x-vga=on",
 			"-device vfio-pci,host=0000:02:00.1,id=hostpci5,bus=ich9-pcie-port-6,addr=0x0,rombar=0"}},
 		{name: "boot from what is passed through", config: "boot: order=usb1;hostpci0;hostpci1\nusb1: 1234:5678\nhostpci0: 01:00\nhostpci1: 02:00.0", want: []string{
-			"-device usb-host,bus=ehci.0,vendorid=0x1234,productid=0x5678,id=usb1,bootindex=100", "id=hostpci0.0,bus=pci.0,addr=0x10.0,multifunction=on,bootindex=101",
+			"-device usb-host,vendorid=0x1234,productid=0x5678,id=usb1,bootindex=100", "id=hostpci0.0,bus=pci.0,addr=0x10.0,multifunction=on,bootindex=101",
 			"id=hostpci1,bus=pci.0,addr=0x11,bootindex=102"}},
 		{name: "memory shared on a q35", config: "machine: q35\nivshmem: size=8,name=x", want: []string{"-device ivshmem-plain,id=ivshmem0,memdev=ivshmem0,bus=pcie.0,addr=0x14"}},
 		{name: "a card for UEFI", config: "bios: ovmf\nhostpci0: 01:00.0,x-vga=1,romfile=card.rom", want: []string{
@@ -157,7 +157,7 @@ func TestBuild(t *testing.T) {
 		{name: "mapped devices", config: "hostpci0: mapping=gpus\nhostpci1: mapping=gpus\nhostpci2: mapping=gpus,mdev=nvidia-1\nusb0: mapping=stick", want: []string{
 			"-device vfio-pci,host=0000:01:00.4,id=hostpci0,bus=pci.0,addr=0x10", "-device vfio-pci,host=0000:01:00.5,id=hostpci1,bus=pci.0,addr=0x11",
 			"-device vfio-pci,sysfsdev=/sys/bus/mdev/devices/00000002-0000-0000-0000-000000000100,id=hostpci2,bus=pci.0,addr=0x1b",
-			"-device usb-host,bus=ehci.0,vendorid=0x0951,productid=0x1666,id=usb0"}},
+			"-device usb-host,vendorid=0x0951,productid=0x1666,id=usb0"}},
 		{name: "a card of the node comes first", config: "hostpci0: 01:00.0,x-vga=1", want: []string{"-vga none"}, never: []string{"-vnc", "id=vga"}},
 		{name: "integrated graphics", config: "hostpci0: 00:02.0,legacy-igd=1\nvga: none", want: []string{"-device vfio-pci,host=0000:00:02.0,id=hostpci0,bus=pci.0,addr=0x2"}},
 		{name: "integrated graphics with UEFI", config: "machine: pc\nbios: ovmf\nvga: none\nhostpci0: 00:02.0,legacy-igd=1,romfile=igd.rom",
@@ -166,7 +166,7 @@ func TestBuild(t *testing.T) {
 		{name: "sound without SPICE", config: "audio0: device=ich9-intel-hda", want: []string{"-audiodev none,id=audiobackend0"}},
 		{name: "shared directory", config: "virtiofs1: share,cache=always", want: []string{"-object memory-backend-memfd,id=guest-memory,size=512M,share=on",
 			"-machine accel=tcg,type=pc,memory-backend=guest-memory", "-chardev socket,id=virtiofs1,path=/run/q/100.virtiofs1",
-			"-device vhost-user-fs-pci,queue-size=1024,chardev=virtiofs1,tag=share,id=virtiofs1,bus=pci.2,addr=0x1a"}},
+			"-device vhost-user-fs-pci,queue-size=1024,chardev=virtiofs1,tag=share,id=virtiofs1"}},
 		{name: "shared directory with NUMA", config: "virtiofs0: share\nnuma: 1", want: []string{"-object memory-backend-memfd,id=ram-node0,size=512M,share=on"}, never: []string{"guest-memory"}},
 		{name: "thrown away", config: "scsi0: local:100/a.qcow2,snapshot=1", want: []string{
 			`-blockdev {"detect-zeroes":"on","discard":"ignore","driver":"throttle","file":{"backing":{"cache":{"direct":true,"no-flush":false},"detect-zeroes":"off","discard":"ignore","driver":"qcow2","file":{"aio":"io_uring","cache":{"direct":true,"no-flush":false},"detect-zeroes":"off","discard":"ignore","driver":"file","filename":"/v/a.qcow2","node-name":"ef4fe559a1b2bb35e74bd180bc215f7","read-only":true},"node-name":"ff4fe559a1b2bb35e74bd180bc215f7","read-only":true},"cache":{"direct":false,"no-flush":true},"detect-zeroes":"on","discard":"ignore","driver":"qcow2","file":{"aio":"threads","cache":{"direct":false,"no-flush":true},"detect-zeroes":"on","discard":"ignore","driver":"file","filename":"/run/q/100-scsi0.overlay","node-name":"of4fe559a1b2bb35e74bd180bc215f7","read-only":false},"node-name":"sf4fe559a1b2bb35e74bd180bc215f7","read-only":false},"node-name":"drive-scsi0","read-only":false,"throttle-group":"throttle-drive-scsi0"}`}},
@@ -187,6 +187,16 @@ func TestBuild(t *testing.T) {
 			"-machine pflash0=pflash0,pflash1=drive-efidisk0,accel=tcg,type=virt", "-device pci-bridge,id=pci.1,chassis_nr=1,bus=pcie.0,addr=0x1e",
 			"-device ahci,id=ide,bus=pcie.0,addr=0x1d", "-device ide-cd,bus=ide.1,unit=0,id=ide2,bootindex=200", "-serial chardev:serial0",
 			"-device pci-serial,chardev=serial1,id=serial1,bus=pci.2,addr=0x1c", "-device usb-kbd,id=keyboard,bus=ehci.0,port=2"}},
+		{name: "the fourth bridge", config: "machine: pc-q35-11.1", want: []string{"-device pci-bridge,id=pci.4,chassis_nr=4,bus=pci.1,addr=0x1c"}},
+		{name: "before the fourth bridge", config: "machine: pc-q35-11.0+pve2\nmeta: creation-qemu=11.1.3", never: []string{"pci.4"}},
+		{name: "megasas", config: "scsihw: megasas\nscsi2: local:100/a.raw", want: []string{"scsi-hd,bus=scsihw0.0,channel=0,scsi-id=0,lun=2,drive=drive-scsi2,id=scsi2,device_id=drive-scsi2,write-cache=on"}},
+		{name: "a serial number names the disk", config: "machine: pc-i440fx-9.2\nscsi0: local:100/a.raw,serial=db", never: []string{"device_id"}},
+		{name: "the guest agent's port is the last", config: "agent: 1,type=isa\nserial0: socket", want: []string{"isa-serial,chardev=serial0 -chardev socket,id=qga0,path=/run/q/100.qga,server=on,wait=off"}},
+		{name: "SeaBIOS on a serial port", config: "vga: serial0\nserial0: socket", want: []string{"-nographic", "-machine accel=tcg,smm=off,type=pc"}},
+		{name: "UEFI on a serial port", config: "bios: ovmf\nvga: serial0\nserial0: socket", never: []string{"smm"}},
+		{name: "old boot ROM", config: "machine: pc-i440fx-6.0.pxe\nnet0: e1000", want: []string{"id=net0,romfile=pxe-e1000.rom,bootindex=300"}},
+		{name: "legacy layout", config: "pci-layout: legacy\nmachine: pc-i440fx-11.1\nscsihw: megasas\nscsi2: local:100/a.raw\nvirtiofs1: share\nusb0: 1234:5678", never: []string{"pci.4", "lun="},
+			want: []string{"id=virtiofs1,bus=pci.2,addr=0x1a", "usb-host,bus=ehci.0,vendorid=0x1234,productid=0x5678,id=usb0"}},
 		{name: "args come last", config: "args: -append 'a b'", want: []string{"-append a b"}},
 	} {
 		host, volume := plain()

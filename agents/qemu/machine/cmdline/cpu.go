@@ -60,7 +60,7 @@ func (b *builder) cpuModel() (cpumodel.CPU, error) {
 	c, err := cpumodel.Of(cpumodel.Request{
 		Options: o, Models: models, ARM: b.machine.ARM, KVM: b.kvm(), NoKVM: !b.config.Bool("kvm", true),
 		Windows: b.config.Windows(), OSType: b.config["ostype"], UEFI: b.config["bios"] == "ovmf", GPU: b.config.GraphicsCard(), Vendor: b.host.CPUVendor,
-		QEMU: b.host.QEMU.AtLeast,
+		QEMU: b.host.QEMU.AtLeast, Machine: b.machine, Legacy: b.isLegacy(),
 	})
 	if err != nil {
 		err = &KeyError{Key: "cpu", Err: err}

@@ -29,17 +29,31 @@ func hasSPICE(kind string) bool {
 	return strings.HasPrefix(kind, "qxl") || strings.HasPrefix(kind, "virtio")
 }
 
+// isHeadless reports whether a kind of graphics card stands for none.
+func isHeadless(kind string) bool { return kind == "none" || strings.HasPrefix(kind, "serial") }
+
+// hasSerialBIOS reports whether SeaBIOS shows its screen on the first serial port. It then has to do
+// without system management mode. A state of the legacy layout may have been saved with that mode in use.
+func (b *builder) hasSerialBIOS() bool {
+	kind, _, _ := b.screen() // display reports the error
+	mayNeedSMM := b.isLegacy() && b.Resumes
+	return isHeadless(kind) && b.config["bios"] != "ovmf" && !b.machine.ARM && !mayNeedSMM
+}
+
 // display picks where the guest's screen goes.
 func (b *builder) display() error {
 	kind, _, err := b.screen()
 	if err != nil {
 		return err
 	}
-	if kind == "none" || strings.HasPrefix(kind, "serial") {
+	switch {
+	case b.hasSerialBIOS():
+		b.arg("-vga", "none", "-nographic")
+	case isHeadless(kind):
 		b.arg("-vga", "none", "-display", "none")
-		return nil
+	default:
+		b.arg("-vnc", "unix:"+qdev.Escape(b.runFile("vnc"))+",password=on")
 	}
-	b.arg("-vnc", "unix:"+qdev.Escape(b.runFile("vnc"))+",password=on")
 	return nil
 }
 
@@ -97,15 +111,15 @@ func (b *builder) card(driver string, o Options) error {
 			return err
 		}
 	}
-	if b.machine.ARM && driver == "virtio-vga" {
-		driver = "virtio-gpu" // there is no VGA to be compatible with
+	if b.machine.ARM {
+		driver = strings.Replace(driver, "virtio-vga", "virtio-gpu", 1) // there is no VGA to be compatible with
 	}
 	d := qdev.New(driver, "id", "vga")
 	if memory, _ := strconv.Atoi(o["memory"]); memory > 0 {
 		switch driver {
 		case "qxl-vga":
 			d = d.With(qxlMemory(memory)...)
-		case "virtio-vga", "virtio-vga-gl", "virtio-gpu":
+		case "virtio-vga", "virtio-vga-gl", "virtio-gpu", "virtio-gpu-gl":
 			d = d.With("max_hostmem", memory<<20)
 		default:
 			d = d.With("vgamem_mb", memory)

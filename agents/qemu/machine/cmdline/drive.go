@@ -247,7 +247,7 @@ var scsiHardware = map[string]struct {
 	"":                   {"lsi", 7, false},
 	"lsi":                {"lsi", 7, false},
 	"lsi53c810":          {"lsi53c810", 7, false},
-	"megasas":            {"megasas", 0, false},
+	"megasas":            {"megasas", 0, true},
 	"pvscsi":             {"pvscsi", 0, false},
 	"virtio-scsi-pci":    {"virtio-scsi-pci", 0, true},
 	"virtio-scsi-single": {"virtio-scsi-pci", 0, true},
@@ -257,6 +257,9 @@ func (b *builder) attachSCSI(d *Drive, o Options, cdrom bool) error {
 	hw, ok := scsiHardware[b.config["scsihw"]]
 	if !ok {
 		return config.Errorf("scsihw", "unknown SCSI controller %q", b.config["scsihw"])
+	}
+	if hw.driver == "megasas" && b.isLegacy() {
+		hw.luns = false
 	}
 	_, n, _ := DriveBus(d.Key)
 	controller, target := "scsihw0", n
@@ -274,7 +277,7 @@ func (b *builder) attachSCSI(d *Drive, o Options, cdrom bool) error {
 	if d.IOThread != "" {
 		d.Controller = d.Controller.With("iothread", d.IOThread)
 	}
-	if queues, err := strconv.Atoi(o["queues"]); err == nil && hw.luns {
+	if queues, err := strconv.Atoi(o["queues"]); err == nil && b.hasSCSIQueues() {
 		d.Controller = d.Controller.With("num_queues", queues)
 	}
 	driver := diskDriver("scsi", cdrom)
@@ -288,7 +291,7 @@ func (b *builder) attachSCSI(d *Drive, o Options, cdrom bool) error {
 	dev = withDrive(dev, d).With("id", d.Key)
 	switch {
 	case driver != passedDisk:
-		dev = dev.With("device_id", NodeName(d.Key)).With(identity(o, cdrom)...)
+		dev = dev.With(b.scsiDeviceID(d.Key, o)...).With(identity(o, cdrom)...)
 		for _, name := range []string{"vendor", "product"} {
 			if o[name] != "" {
 				dev = dev.With(name, o[name])
@@ -299,6 +302,21 @@ func (b *builder) attachSCSI(d *Drive, o Options, cdrom bool) error {
 	}
 	d.Device = dev
 	return nil
+}
+
+// hasSCSIQueues reports whether a disk can set the number of its controller's queues. Proxmox VE
+// ignores the option on a shared controller, and the number is part of a saved state.
+func (b *builder) hasSCSIQueues() bool {
+	return b.config["scsihw"] == "virtio-scsi-single" || b.config["scsihw"] == "virtio-scsi-pci" && !b.hasProxmoxState()
+}
+
+// scsiDeviceID sets the name of a disk in the guest's /dev/disk/by-id. Before machine version 10.0, a
+// disk with a serial number has QEMU's default, which is that number.
+func (b *builder) scsiDeviceID(key string, o Options) []any {
+	if o["serial"] != "" && !b.machine.Pinned(10, 0) && !b.isLegacy() {
+		return nil
+	}
+	return []any{"device_id", NodeName(key)}
 }
 
 // identity is what tells the guest a disk from others, and an SSD from a

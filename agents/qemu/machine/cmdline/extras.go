@@ -3,6 +3,7 @@ package cmdline
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -13,7 +14,11 @@ import (
 
 // extras adds the small devices.
 func (b *builder) extras() error {
-	for _, step := range []func() error{b.agent, b.serials, b.parallels, b.audio, b.tpm, b.rng, b.watchdog, b.ivshmem, b.balloon, b.directories} {
+	ports := []func() error{b.serials, b.agent} // in this order they become COM1, COM2 and so on
+	if b.isLegacy() {
+		slices.Reverse(ports)
+	}
+	for _, step := range append(ports, b.parallels, b.audio, b.tpm, b.rng, b.watchdog, b.ivshmem, b.balloon) {
 		if err := step(); err != nil {
 			return err
 		}
@@ -21,7 +26,8 @@ func (b *builder) extras() error {
 	return nil
 }
 
-// directories adds the directories of the node that the guest can mount.
+// directories adds the directories of the node that the guest can mount. QEMU gives each the first
+// free slot of the root bus, so they come after all devices with an address.
 func (b *builder) directories() error {
 	for _, key := range b.config.Indexed("virtiofs") {
 		o, err := b.config.Options(key, "dirid")
@@ -32,9 +38,11 @@ func (b *builder) directories() error {
 		if err != nil {
 			return &KeyError{Key: key, Err: err}
 		}
-		at, err := b.pci(key)
-		if err != nil {
-			return err
+		var at []any
+		if b.isLegacy() {
+			if at, err = b.pci(key); err != nil {
+				return err
+			}
 		}
 		acl := o.Bool("expose-acl", false)
 		s := Share{Key: key, Tag: o["dirid"], Dir: dir, Socket: b.runFile(key), Cache: cmp.Or(o["cache"], "auto"),

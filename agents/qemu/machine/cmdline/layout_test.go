@@ -2,6 +2,7 @@ package cmdline_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -59,6 +60,9 @@ func TestCorpusKeepsTheLayout(t *testing.T) {
 			continue
 		}
 		args := unjoin(string(known))
+		if slices.ContainsFunc(args, func(arg string) bool { return strings.HasSuffix(arg, "/pve-q35-4.0.cfg") }) {
+			args = append(args, q35File...)
+		}
 		old := slices.Contains(args, "-drive") // which says in one option what -blockdev says in several
 		ours, theirs := layout(command.Args, old), layout(args, old)
 		for _, d := range difference(theirs, ours) {
@@ -115,8 +119,34 @@ func withoutBlock(option, text string) string {
 
 var machineLevel = regexp.MustCompile(`\+pve\d+`)
 
-// chassis are the parts of a q35 that a file brings along.
-var chassis = regexp.MustCompile(`id=(ehci|ehci-2|uhci-[1-6]|ich9-pcie-port-[1-4]|pcidmi|pci\.[0-2])(,|$).*(pcie\.0|pcidmi)`)
+// q35File stands for the file that Proxmox VE reads for every q35 machine. It has the driver and the
+// identifier of each device, its place, and its other properties.
+var q35File = func() (args []string) {
+	add := func(driver, id, bus, addr string, properties ...string) {
+		args = append(args, "-device", strings.Join(append([]string{driver, "id=" + id, "bus=" + bus, "addr=" + addr}, properties...), ","))
+	}
+	for i, c := range []struct {
+		id, slot string
+		more     []string
+	}{{"ehci", "1d", []string{"multifunction=on"}}, {"ehci-2", "1a", nil}} {
+		add(fmt.Sprint("ich9-usb-ehci", i+1), c.id, "pcie.0", c.slot+".7", c.more...)
+		for function := range 3 {
+			n := 3*i + function + 1
+			add(fmt.Sprint("ich9-usb-uhci", n), fmt.Sprint("uhci-", n), "pcie.0", fmt.Sprint(c.slot, ".", function),
+				"multifunction=on", "masterbus="+c.id+".0", fmt.Sprint("firstport=", 2*function))
+		}
+	}
+	add("ich9-intel-hda", "audio0", "pcie.0", "1b")
+	for n := 1; n <= 4; n++ {
+		add("pcie-root-port", fmt.Sprint("ich9-pcie-port-", n), "pcie.0", fmt.Sprint("1c.", n-1),
+			"multifunction=on", "x-speed=16", "x-width=32", fmt.Sprint("port=", n), fmt.Sprint("chassis=", n))
+	}
+	add("i82801b11-bridge", "pcidmi", "pcie.0", "1e")
+	for n := 1; n <= 4; n++ {
+		add("pci-bridge", fmt.Sprint("pci.", n-1), "pcidmi", fmt.Sprint(n), fmt.Sprint("chassis_nr=", n))
+	}
+	return args
+}()
 
 func normal(option, text string) string {
 	if strings.HasPrefix(text, "{") {
@@ -129,8 +159,8 @@ func normal(option, text string) string {
 		driver = ""
 	case option == "-chardev" && (strings.HasPrefix(text, "socket,id=qmp") || strings.HasPrefix(text, "socket,id=serial")):
 		return ""
-	case option == "-device" && (chassis.MatchString(text) || strings.HasPrefix(text, "ahci,id=ide,")):
-		return "" // the latter: an aarch64 machine has no IDE to put ide2 on
+	case option == "-device" && strings.HasPrefix(text, "ahci,id=ide,"):
+		return "" // an aarch64 machine has no IDE to put ide2 on
 	case option == "-bios":
 		// Debian's name for the firmware of an encrypted guest, and Proxmox VE's.
 		return strings.Replace(filepath.Base(text), "OVMF.amdsev.fd", "OVMF_SEV_4M.fd", 1)
@@ -142,7 +172,7 @@ func normal(option, text string) string {
 	}
 	props = slices.DeleteFunc(slices.Clone(props[1:]), func(p string) bool {
 		key, _, _ := strings.Cut(p, "=")
-		return slices.Contains([]string{"host_tunnel", "splash", "path", "server", "wait"}, key) || p == "accel=kvm" || p == "id=rng0" && driver == "virtio-rng-pci"
+		return slices.Contains([]string{"splash", "path", "server", "wait"}, key) || p == "accel=kvm" || p == "id=rng0" && driver == "virtio-rng-pci"
 	})
 	for i, p := range props {
 		p = machineLevel.ReplaceAllString(p, "")

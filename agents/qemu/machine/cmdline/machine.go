@@ -83,6 +83,9 @@ func (b *builder) machineOption() error {
 	if !b.config.Bool("acpi", true) {
 		o = append(o, "acpi=off")
 	}
+	if b.hasSerialBIOS() {
+		o = append(o, "smm=off")
+	}
 	o = append(o, "type="+b.machineName)
 	if b.machineOptions["viommu"] == "intel" && b.kvm() {
 		o = append(o, "kernel-irqchip=split")

@@ -2,6 +2,7 @@ package cmdline
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -119,6 +120,7 @@ func (b *builder) nic(key string) (n NIC, err error) {
 	if virtio {
 		n.Device = n.Device.With(b.virtioNet(key, o, queues, mtu)...)
 	}
+	n.Device = n.Device.With(b.bootROM(o["model"])...)
 	if index, ok := b.boot[key]; ok && o["model"] != "ne2k_isa" {
 		n.Device = n.Device.With("bootindex", index)
 	}
@@ -148,11 +150,35 @@ func (b *builder) netdev(key string, o Options, queues int) qdev.Device {
 	return d
 }
 
+// bootROM selects the ROM without UEFI drivers for a machine type that ends in ".pxe".
+func (b *builder) bootROM(model string) []any {
+	hasOldROM := model == "virtio" || !b.isLegacy() && slices.Contains([]string{"e1000", "pcnet", "rtl8139"}, model)
+	if !hasOldROM || !b.machine.PXE && !b.configuredMachine().PXE {
+		return nil
+	}
+	return []any{"romfile", "pxe-" + model + ".rom"}
+}
+
+// lacksHostTunnel reports whether a virtio NIC must not offer to segment the guest's UDP tunnels.
+// QEMU offers that since 10.2, and some guest kernels then send wrong checksums.
+func (b *builder) lacksHostTunnel(key string, o Options) bool {
+	if !b.host.QEMU.AtLeast(10, 2) {
+		return false
+	}
+	if !b.isLegacy() {
+		return !o.Bool("host-tunnel", !b.machine.PinnedLevel(11, 0, 1))
+	}
+	if !o.Bool("host-tunnel", true) {
+		b.warn(key, "host-tunnel=0 has no effect with the legacy PCI layout; set 'pci-layout: proxmox'")
+	}
+	return false
+}
+
 // virtioNet are the properties only a virtio NIC has; bridge is the MTU of its
 // bridge, 0 without one.
 func (b *builder) virtioNet(key string, o Options, queues, bridge int) (props []any) {
 	modern := b.machine.Pinned(7, 1)
-	if queues > 1 && o["bridge"] != "" {
+	if queues > 1 && (o["bridge"] != "" || b.hasProxmoxState()) {
 		props = append(props, "vectors", 2*queues+2, "mq", true)
 		if modern {
 			props = append(props, "packed", true)
@@ -161,8 +187,8 @@ func (b *builder) virtioNet(key string, o Options, queues, bridge int) (props []
 	if modern {
 		props = append(props, "rx_queue_size", 1024, "tx_queue_size", 256)
 	}
-	if b.machine.PXE {
-		props = append(props, "romfile", "pxe-virtio.rom")
+	if b.lacksHostTunnel(key, o) {
+		props = append(props, "host_tunnel", false)
 	}
 	mtu, _ := strconv.Atoi(o["mtu"])
 	if mtu < 2 {

@@ -75,7 +75,7 @@ var actsElsewhere = map[string]string{
 }
 
 // describesOnly are keys and options that repeat another one, record something, or have one value.
-var describesOnly = []string{"cdrom", "runningmachine", "unused0", "meta.ctime", "intel-tdx.type"}
+var describesOnly = []string{"cdrom", "runningmachine", "unused0", "meta.ctime", "meta.rtime", "meta.uid", "intel-tdx.type"}
 
 // TestEveryOptionInAPropertyStringHasAnEffect changes each option of each key, and expects that
 // the start then does something else, or refuses. Naming an option somewhere in the code is not enough.

@@ -15,13 +15,10 @@ func (b *builder) pci(id string) ([]any, error) {
 	if !ok {
 		return nil, config.Errorf(id, "QEMU's machine has no PCI slot for this device")
 	}
-	if at.Bus > 2 && !b.buses[at.Bus] {
-		b.buses[at.Bus] = true
-		d, err := b.bridge(at.Bus)
-		if err != nil {
+	if at.Bus > 2 {
+		if err := b.addBridge(at.Bus); err != nil {
 			return nil, err
 		}
-		b.add(d)
 	}
 	return b.slotOptions(at), nil
 }
@@ -35,52 +32,65 @@ func (b *builder) slotOptions(at pcibus.Slot) []any {
 	return []any{"bus", bus, "addr", at.Addr()}
 }
 
-func (b *builder) bridge(n int) (qdev.Device, error) {
+// addBridge adds the bridge to the bus pci.n, unless the machine has it.
+func (b *builder) addBridge(n int) error {
+	if b.buses[n] {
+		return nil
+	}
+	b.buses[n] = true
 	id := pcibus.Slot{Bus: n}.String()
 	place := id
 	if n == 2 && b.hasLegacyIGD() { // QEMU needs 00:1f.0 for an LPC bridge
 		place = "pci.2-igd"
 	}
 	at, err := b.pci(place)
-	return qdev.New("pci-bridge", "id", id, "chassis_nr", n).With(at...), err
-}
-
-// bridges adds the buses every machine has, and the one for the controllers of
-// virtio-scsi-single, which must be there before a disk can be hot-plugged. A
-// q35 gets them, with root ports and USB controllers, below its PCI Express root.
-func (b *builder) bridges() error {
-	if err := b.baseBridges(); err != nil {
+	if err != nil {
 		return err
 	}
-	if b.config["scsihw"] != "virtio-scsi-single" {
-		return nil
-	}
-	_, err := b.pci("virtioscsi0")
-	return err
+	b.add(qdev.New("pci-bridge", "id", id, "chassis_nr", n).With(at...))
+	return nil
 }
 
-func (b *builder) baseBridges() error {
-	if !b.machine.Q35 {
-		for n := 1; n <= 2; n++ {
-			d, err := b.bridge(n)
-			if err != nil {
-				return err
-			}
-			b.add(d)
-		}
-		return nil
+// bridges adds the buses that a machine has even while they are empty. They decide the numbers of the
+// buses behind them, and cannot be added once a disk is to be hot-plugged.
+func (b *builder) bridges() error {
+	if b.machine.Q35 {
+		b.q35Devices()
 	}
+	buses := []int{1, 2}
+	if b.config["scsihw"] == "virtio-scsi-single" {
+		buses = append(buses, 3)
+	}
+	if b.hasReached(11, 1) && !b.isLegacy() {
+		buses = append(buses, 4)
+	}
+	for _, n := range buses {
+		if err := b.addBridge(n); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// q35Devices adds what every q35 has below its PCI Express root: USB controllers, a sound controller
+// without a codec, root ports, and the conventional PCI buses.
+func (b *builder) q35Devices() {
 	b.usb2("0x1d", "ehci", "ich9-usb-ehci1", 1)
 	b.usb2("0x1a", "ehci-2", "ich9-usb-ehci2", 4)
+	buses, firstChassis := 3, 0x10
+	if !b.isLegacy() {
+		buses, firstChassis = 4, 1
+		b.add(qdev.New("ich9-intel-hda", "id", "audio0", "bus", "pcie.0", "addr", "0x1b"))
+	}
 	for n := 1; n <= 4; n++ {
 		b.rootPort(n, fmt.Sprintf("0x1c.0x%x", n-1))
 	}
 	b.add(qdev.New("i82801b11-bridge", "id", "pcidmi", "bus", "pcie.0", "addr", "0x1e"))
-	for n := range 3 {
+	for n := range buses {
+		b.buses[n] = true
 		b.add(qdev.New("pci-bridge", "id", pcibus.Slot{Bus: n}.String(), "bus", "pcidmi",
-			"addr", fmt.Sprintf("0x%x", n+1), "chassis_nr", 0x10+n))
+			"addr", fmt.Sprintf("0x%x", n+1), "chassis_nr", firstChassis+n))
 	}
-	return nil
 }
 
 func (b *builder) rootPort(n int, addr string) {
@@ -95,7 +105,11 @@ func (b *builder) usb2(slot, id, driver string, first int) {
 	if b.machine.Q35 {
 		bus = "pcie.0"
 	}
-	b.add(qdev.New(driver, "id", id, "bus", bus, "addr", slot+".0x7", "multifunction", true))
+	ehci := qdev.New(driver, "id", id, "bus", bus, "addr", slot+".0x7")
+	if id == "ehci" || b.isLegacy() { // the bit means nothing in function 7, but QEMU compares it when it loads a state
+		ehci = ehci.With("multifunction", true)
+	}
+	b.add(ehci)
 	for i := range 3 {
 		b.add(qdev.New(fmt.Sprintf("ich9-usb-uhci%d", first+i), "id", fmt.Sprintf("uhci-%d", first+i), "bus", bus,
 			"addr", fmt.Sprintf("%s.0x%x", slot, i), "multifunction", true, "masterbus", id+".0", "firstport", 2*i))

@@ -62,3 +62,29 @@ func TestStateOfProxmoxVEPinsTheRules(t *testing.T) {
 }
 
 func argument(args []string, name string) string { return args[slices.Index(args, name)+1] }
+
+// TestStateDecidesWhatDependsOnTheVersion resumes VMs without a pinned version on a QEMU that is newer than their state.
+func TestStateDecidesWhatDependsOnTheVersion(t *testing.T) {
+	host, volume := plain()
+	host.QEMU = cmdline.Version{Major: 11, Minor: 1}
+	const all = "pci.4 host_tunnel=off bridge-support=off ich9-intel-hda num_queues"
+	for _, c := range []struct{ config, saved, want string }{
+		{"", "pc-q35-11.1", all},
+		{"", "pc-q35-10.0", "host_tunnel=off bridge-support=off ich9-intel-hda num_queues"},
+		{"", "pc-q35-11.1+pve0", "pci.4 host_tunnel=off bridge-support=off ich9-intel-hda"},
+		{"", "pc-q35-11.0+pve1", "host_tunnel=off bridge-support=off ich9-intel-hda"},
+		{"", "pc-q35-11.0+pve0", "bridge-support=off ich9-intel-hda"},
+		{"", "pc-q35-6.0+pve0", "ich9-intel-hda"},
+		{"net0: virtio,host-tunnel=1\nmeta: creation-qemu=9.0.2", "pc-q35-11.1+pve0", "pci.4 ich9-intel-hda"},
+		{"pci-layout: legacy", "pc-q35-11.1", "bridge-support=off num_queues"},
+		{"pci-layout: legacy", "pc-q35-10.0+pve1", "bridge-support=off ich9-intel-hda"},
+	} {
+		from := state.Resumption{Machine: c.saved, CPU: "kvm64", Arrives: true}
+		config := mainSection("machine: q35\nostype: l26\nnet0: virtio\nscsihw: virtio-scsi-pci\nscsi0: local:1/a.raw,queues=2\n" + c.config)
+		command, err := cmdline.Build(cmdline.Guest{VMID: 100, Config: from.On(config), Volume: volume, Resumes: true}, host)
+		got := slices.DeleteFunc(strings.Fields(all), func(part string) bool { return !strings.Contains(strings.Join(command.Args, " "), part) })
+		if err != nil || strings.Join(got, " ") != c.want {
+			t.Errorf("%q saved on %s: got %q, %v; want %s", c.config, c.saved, got, err, c.want)
+		}
+	}
+}

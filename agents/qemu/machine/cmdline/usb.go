@@ -119,6 +119,7 @@ func USBOf(g Guest, h Host, key string) (USB, error) {
 	if err != nil {
 		return USB{}, err
 	}
+	b.running = true
 	return b.usbDevice(key)
 }
 
@@ -155,6 +156,9 @@ func (b *builder) usbDevice(key string) (u USB, err error) {
 		if host, err = b.host.USB(o["mapping"]); err != nil {
 			return u, &KeyError{Key: key, Err: err}
 		}
+	}
+	if bus[1] == "ehci.0" && !b.running && !b.isLegacy() {
+		bus = nil // QEMU picks a controller
 	}
 	u.Device = qdev.New("usb-host").With(bus...)
 	match := matchUSB(host)

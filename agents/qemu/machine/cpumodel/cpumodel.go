@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"etcpve/agents/qemu/machine"
 	"etcpve/cfs/format/schema"
 )
 
@@ -29,6 +30,8 @@ type Request struct {
 	GPU     bool   // a graphics card of the node is the guest's first
 	Vendor  string // of the node's CPU, as CPUID has it
 	QEMU    func(major, minor int) bool
+	Machine machine.Type
+	Legacy  bool // the guest keeps the flags that go with the legacy PCI layout
 }
 
 // A CPU is the answer.
@@ -246,15 +249,25 @@ func (r Request) underKVM(model string, o, flags map[string]string) {
 		flags["kvm=off"] = ""
 	}
 	add(flags, "+kvm_pv_eoi;+kvm_pv_unhalt")
-	if r.Windows < 6 || r.Windows < 8 && r.UEFI { // the loader of Windows 7 for UEFI hangs with them
+	isEnlightened := r.Windows >= 8 || r.Windows >= 6 && !r.UEFI // the loader of Windows 7 for UEFI would hang
+	if isEnlightened {
+		r.enlighten(o["hv-vendor-id"], flags)
+	}
+	if !r.QEMU(11, 0) {
 		return
 	}
-	r.enlighten(o["hv-vendor-id"], flags)
-	if model == "host" && r.QEMU(11, 0) { // what Windows stumbles over on new CPUs
+	// QEMU 11.0 has added control-flow enforcement, which breaks Windows with virtualization-based
+	// security, and mode-based execution control, which older machines have not had.
+	lacksCET, lacksMBEC := r.Windows >= 11, model == "host" && !r.Machine.Pinned(11, 0)
+	if r.Legacy {
+		lacksCET = model == "host" && isEnlightened
+		lacksMBEC = lacksCET && r.Vendor == "GenuineIntel"
+	}
+	if lacksCET {
 		add(flags, "-cet-ibt;-cet-ss")
-		if r.Vendor == "GenuineIntel" {
-			add(flags, "-vmx-mbec")
-		}
+	}
+	if lacksMBEC {
+		add(flags, "-vmx-mbec")
 	}
 }
 
@@ -263,6 +276,9 @@ func (r Request) enlighten(id string, flags map[string]string) {
 	known := []string{"reset", "runtime", "spinlocks=0x1fff", "time", "vapic", "vpindex"}
 	if r.Windows >= 7 {
 		known = append(known, "ipi", "relaxed", "stimer", "synic")
+	}
+	if r.Windows >= 11 && r.Vendor == "GenuineIntel" && r.Machine.PinnedLevel(11, 0, 2) && !r.Legacy {
+		known = append(known, "evmcs")
 	}
 	for _, f := range known {
 		flags["hv_"+f] = ""

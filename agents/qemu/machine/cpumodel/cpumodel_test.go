@@ -3,12 +3,19 @@ package cpumodel
 import (
 	"slices"
 	"testing"
+
+	"etcpve/agents/qemu/machine"
 )
 
 func TestModels(t *testing.T) {
 	own := map[string]map[string]string{"mine": {"reported-model": "Haswell", "flags": "+avx2;-kvm_pv_unhalt", "phys-bits": "44"}}
 	newest := func(int, int) bool { return true }
 	old := func(int, int) bool { return false }
+	at := func(major, minor, level int) machine.Type {
+		return machine.Type{Version: machine.Version{Major: major, Minor: minor}, Level: level}
+	}
+	const hyperV = "hv_ipi,hv_relaxed,hv_reset,hv_runtime,hv_spinlocks=0x1fff,hv_stimer,hv_synic,hv_time,hv_vapic,hv_vpindex,+kvm_pv_eoi,+kvm_pv_unhalt"
+	host := map[string]string{"cputype": "host"}
 	for _, c := range []struct {
 		name  string
 		r     Request
@@ -32,8 +39,12 @@ func TestModels(t *testing.T) {
 		{"Windows 7 on UEFI", Request{KVM: true, Windows: 7, UEFI: true, QEMU: old}, "kvm64,enforce,+kvm_pv_eoi,+kvm_pv_unhalt,+lahf_lm,+sep", 0},
 		{"Opteron", Request{Options: map[string]string{"cputype": "Opteron_G3"}, QEMU: old}, "Opteron_G3,-rdtscp", 0},
 		{"a client that never was", Request{Options: map[string]string{"cputype": "Icelake-Client-noTSX"}, QEMU: old}, "Icelake-Server-noTSX", 0},
-		{"host bits", Request{Options: map[string]string{"cputype": "host", "phys-bits": "host", "guest-phys-bits": "40"}, KVM: true, QEMU: newest},
+		{"host bits", Request{Options: map[string]string{"cputype": "host", "phys-bits": "host", "guest-phys-bits": "40"}, KVM: true, QEMU: newest, Machine: at(11, 0, 0)},
 			"host,+kvm_pv_eoi,+kvm_pv_unhalt,host-phys-bits=true,guest-phys-bits=40", 0},
+		{"Windows 11 on Intel", Request{Options: host, KVM: true, Windows: 11, Vendor: "GenuineIntel", QEMU: newest, Machine: at(11, 0, 2)}, "host,-cet-ibt,-cet-ss,hv_evmcs," + hyperV, 0},
+		{"Windows 10 on an older machine", Request{Options: host, KVM: true, Windows: 10, QEMU: newest, Machine: at(10, 1, 0)}, "host," + hyperV + ",-vmx-mbec", 0},
+		{"legacy Windows 11", Request{Options: host, KVM: true, Windows: 11, Vendor: "GenuineIntel", QEMU: newest, Machine: at(11, 1, 0), Legacy: true},
+			"host,-cet-ibt,-cet-ss," + hyperV + ",-vmx-mbec", 0},
 		{"bits too new", Request{Options: map[string]string{"guest-phys-bits": "40"}, QEMU: old}, "kvm64,+lahf_lm,+sep", 1},
 		{"bits too many", Request{Options: map[string]string{"cputype": "pentium3", "phys-bits": "40"}, QEMU: old}, "pentium3", 1},
 		{"aarch64", Request{ARM: true, QEMU: old}, "max", 0},
