@@ -125,11 +125,8 @@ var q35File = func() (args []string) {
 	add := func(driver, id, bus, addr string, properties ...string) {
 		args = append(args, "-device", strings.Join(append([]string{driver, "id=" + id, "bus=" + bus, "addr=" + addr}, properties...), ","))
 	}
-	for i, c := range []struct {
-		id, slot string
-		more     []string
-	}{{"ehci", "1d", []string{"multifunction=on"}}, {"ehci-2", "1a", nil}} {
-		add(fmt.Sprint("ich9-usb-ehci", i+1), c.id, "pcie.0", c.slot+".7", c.more...)
+	for i, c := range []struct{ id, slot string }{{"ehci", "1d"}, {"ehci-2", "1a"}} {
+		add(fmt.Sprint("ich9-usb-ehci", i+1), c.id, "pcie.0", c.slot+".7", "multifunction=on")
 		for function := range 3 {
 			n := 3*i + function + 1
 			add(fmt.Sprint("ich9-usb-uhci", n), fmt.Sprint("uhci-", n), "pcie.0", fmt.Sprint(c.slot, ".", function),

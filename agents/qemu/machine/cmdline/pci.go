@@ -105,11 +105,7 @@ func (b *builder) usb2(slot, id, driver string, first int) {
 	if b.machine.Q35 {
 		bus = "pcie.0"
 	}
-	ehci := qdev.New(driver, "id", id, "bus", bus, "addr", slot+".0x7")
-	if id == "ehci" || b.isLegacy() { // the bit means nothing in function 7, but QEMU compares it when it loads a state
-		ehci = ehci.With("multifunction", true)
-	}
-	b.add(ehci)
+	b.add(qdev.New(driver, "id", id, "bus", bus, "addr", slot+".0x7", "multifunction", true))
 	for i := range 3 {
 		b.add(qdev.New(fmt.Sprintf("ich9-usb-uhci%d", first+i), "id", fmt.Sprintf("uhci-%d", first+i), "bus", bus,
 			"addr", fmt.Sprintf("%s.0x%x", slot, i), "multifunction", true, "masterbus", id+".0", "firstport", 2*i))

@@ -37,7 +37,7 @@ type reference struct {
 var (
 	proxmoxQ35 = strings.Join(q35File, " ")
 	legacyQ35  = strings.NewReplacer(
-		"-device ich9-intel-hda,id=audio0,bus=pcie.0,addr=1b", "", "addr=1a.7", "addr=1a.7,multifunction=on",
+		"-device ich9-intel-hda,id=audio0,bus=pcie.0,addr=1b", "",
 		"chassis_nr=1", "chassis_nr=16", "chassis_nr=2", "chassis_nr=17", "chassis_nr=3", "chassis_nr=18",
 		"bus=pcidmi,addr=4,chassis_nr=4", "bus=pci.0,addr=5,chassis_nr=3").Replace(proxmoxQ35)
 )
