@@ -22,6 +22,7 @@ import (
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/prepare/backend"
 	"etcpve/agents/qemu/prepare/storages"
+	"etcpve/agents/qemu/prepare/tpm"
 	"etcpve/agents/storage/hints"
 	"etcpve/cfs/format/guest"
 )
@@ -133,9 +134,9 @@ func (a *Agent) failStart(ctx context.Context, vmid uint32, action Action, err e
 
 // guestOf binds a configuration to the node's volumes.
 func (a *Agent) guestOf(ctx context.Context, vmid uint32, c cmdline.Config) cmdline.Guest {
-	tpm, _ := c.Options("tpmstate0", "file") // what is wrong with it is said when it is built
+	tpmState, _ := c.Options("tpmstate0", "file") // what is wrong with it is said when it is built
 	return cmdline.Guest{VMID: vmid, Config: c, Volume: func(id string) (cmdline.Volume, error) {
-		if id == tpm["file"] {
+		if id == tpmState["file"] {
 			return resolveDrives(ctx, a.Volumes.Device, c, id)
 		}
 		return resolveDrives(ctx, a.Volumes.Resolve, c, id)
@@ -207,6 +208,9 @@ func (a *Agent) launch(ctx context.Context, vmid uint32, command *cmdline.Comman
 			err = errors.New(said)
 		default:
 			err = fmt.Errorf("%s: %w", said, err)
+		}
+		if cause := tpm.CauseOf(said, cmdline.TPMSocket(a.RunDir, vmid)); cause != nil {
+			return p, &cmdline.KeyError{Key: "tpmstate0", Err: cause}
 		}
 		return p, a.blameKey(d, fmt.Errorf("start: %w", err))
 	}
@@ -326,8 +330,7 @@ func (a *Agent) surroundings(ctx context.Context, vmid uint32, command *cmdline.
 		}
 	}
 	if command.TPM != nil {
-		log := cmdline.RunFile(a.RunDir, vmid, "swtpm.log")
-		if err := backend.TPM(ctx, a.system, *command.TPM, log); err != nil {
+		if err := tpm.Start(ctx, a.system, *command.TPM, arrives); err != nil {
 			return &cmdline.KeyError{Key: "tpmstate0", Err: err}
 		}
 	}

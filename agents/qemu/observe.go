@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/machine/cmdline"
+	"etcpve/agents/qemu/prepare/tpm"
 )
 
 // A State is what the node shows of one VM.
@@ -75,6 +76,9 @@ func (a *Agent) Observe(ctx context.Context, key string, d Desired) (State, erro
 	s.HasBackup, s.IsHalted = a.holds().Has(hold.Backup, vmid), a.holds().Has(hold.Halt, vmid)
 	s.Problems = append(a.unusableStorages(d), a.appends.Warnings(vmid, a.confPath(vmid), d.Text, d.file)...)
 	s.Problems = append(s.Problems, a.firmwareWarnings(d, s)...)
+	if err := tpm.WriteError(cmdline.TPMSocket(a.RunDir, d.VMID)); err != nil {
+		s.Problems = append(s.Problems, "tpmstate0: "+err.Error())
+	}
 	if e1 == nil && e2 == nil {
 		s.Findings = a.Readiness.Check(ctx, d.inputs, s.alive(), s.Record.Config, request.Power)
 	}

@@ -44,7 +44,7 @@ import (
 // Volumes finds the image behind a volume ID or an absolute path.
 type Volumes interface {
 	Resolve(ctx context.Context, id string) (cmdline.Volume, error)
-	// Device is Resolve for a program that needs a file or a device.
+	// Device is Resolve for a program that prefers a file or a device.
 	Device(ctx context.Context, id string) (cmdline.Volume, error)
 	// Use begins a step, after which the node lets go of the volumes that the VM has no more.
 	Use(ctx context.Context, has func() []string) (_ context.Context, end func() error)

@@ -69,6 +69,9 @@ const loadWait = 10 * time.Minute
 // loadState brings a QEMU that waits for it into a saved state.
 func (a *Agent) loadState(ctx context.Context, vmid uint32, r state.Resumption) error {
 	volume, err := a.Volumes.Device(ctx, r.Volume)
+	if err == nil && volume.Path == "" {
+		err = fmt.Errorf("volume '%s' is not a file or device on this node: move it to another storage", r.Volume)
+	}
 	if err != nil {
 		return &cmdline.KeyError{Key: "vmstate", Err: err}
 	}

@@ -11,6 +11,7 @@ import (
 	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/prepare/backend"
+	"etcpve/agents/qemu/prepare/tpm"
 )
 
 // records are the records of this node's VMs.
@@ -35,7 +36,9 @@ func (a *Agent) forget(ctx context.Context, vmid uint32) error {
 		switch {
 		case keeps(ext) || name == a.records().File(vmid):
 			continue
-		case ext == "swtpm" || strings.HasPrefix(ext, "virtiofs"):
+		case ext == "swtpm":
+			err = tpm.Stop(ctx, name)
+		case strings.HasPrefix(ext, "virtiofs"):
 			err = backend.Stop(ctx, name)
 		default:
 			err = os.RemoveAll(name)

@@ -20,6 +20,7 @@ import (
 	network "etcpve/agents/network/methods"
 	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/prepare/storages"
+	"etcpve/agents/qemu/prepare/tpm"
 	"etcpve/agents/tools/about"
 	"etcpve/agents/tools/etcpve"
 	"etcpve/agents/tools/firewall"
@@ -95,6 +96,9 @@ func delayFirstCollection() {
 // Run is the program under a name, such as pveagent or qm, and returns its exit code.
 // umask is that of whoever has started it.
 func Run(name string, args []string, umask int) int {
+	if len(args) == 2 && args[0] == tpm.RelayFlag {
+		return tpm.RunRelay(args[1])
+	}
 	p := placeOf(os.Getenv)
 	p.umask = umask
 	if cli.AsksVersion(args) {

@@ -12,8 +12,10 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/image"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/property"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
@@ -296,11 +298,15 @@ func (j Job) CopyRequest(ctx context.Context, vmid uint32, storageID string, v g
 	return r, head, err
 }
 
-// FormatFor is the format that was asked for, or the source's if the target
-// keeps files as well. The state of a TPM is always raw.
+// NeedsRaw reports whether a new volume for a drive has to be raw: older nodes start no TPM from another format.
+func (j Job) NeedsRaw(v guest.Volume) bool {
+	return v.Bus == "tpmstate" && !view.Dir(j.Tree).AllAnnounce(members.ProtocolPVE93)
+}
+
+// FormatFor is the format that was asked for, or the source's if the target keeps files as well.
 func (j Job) FormatFor(vmid uint32, storageID string, v *guest.Volume, bytes int64) string {
-	if v.Bus == "tpmstate" {
-		return "raw" // the emulator reads no other
+	if j.NeedsRaw(*v) {
+		return "raw"
 	}
 	if format := j.Text("format"); format != "" {
 		return format

@@ -215,8 +215,8 @@ func Linkable(storages storage.Catalog, kind layout.Kind, source *guest.Section,
 	return nil
 }
 
-// isAlwaysCopied reports whether a linked clone gets a full copy of a drive. The emulator of a TPM
-// cannot read an image that stands on a base.
+// isAlwaysCopied reports whether a linked clone gets a full copy of a drive. A TPM state is small,
+// and a raw one could not stand on a base.
 func isAlwaysCopied(v guest.Volume) bool { return v.Bus == "tpmstate" }
 
 // disks are the volumes that a clone gets copies of.

@@ -24,6 +24,7 @@ import (
 	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/node"
 	"etcpve/agents/qemu/prepare/storages"
+	"etcpve/agents/qemu/prepare/tpm"
 	"etcpve/agents/qemu/verbs"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/storagetest"
@@ -58,6 +59,9 @@ const anyMultifdEnv = "MIGRATE_TEST_ANY_MULTIFD"
 const oneStreamEnv = "MIGRATE_TEST_ONE_STREAM"
 
 func TestMain(m *testing.M) {
+	if len(os.Args) == 3 && os.Args[1] == tpm.RelayFlag {
+		os.Exit(tpm.RunRelay(os.Args[2]))
+	}
 	if where := os.Getenv(agentEnv); where != "" {
 		part := strings.Split(where, ":")
 		ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)

@@ -128,7 +128,11 @@ func (p Node) Make(ctx context.Context, j job.Job, vmid uint32, w *job.Wish) (bo
 	case !isNew:
 		return false, nil
 	case w.Bus == "tpmstate":
-		r = storage.Request{Format: "raw", Bytes: tpmStateSize}
+		r.Bytes = tpmStateSize
+		if j.NeedsRaw(w.Volume) {
+			r.Format = "raw"
+			j.Log.Printf("%s: the TPM state is raw, because some nodes run an older release", w.Key)
+		}
 	case w.Bus != "efidisk":
 		return false, nil
 	}

@@ -18,6 +18,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/qemu/node"
+	"etcpve/agents/qemu/prepare/tpm"
 	"etcpve/agents/storage"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
@@ -34,6 +35,9 @@ import (
 const agentEnv = "VERBS_TEST_AGENTS"
 
 func TestMain(m *testing.M) {
+	if len(os.Args) == 3 && os.Args[1] == tpm.RelayFlag {
+		os.Exit(tpm.RunRelay(os.Args[2]))
+	}
 	if where := os.Getenv(agentEnv); where != "" {
 		tree, run, _ := strings.Cut(where, ":")
 		os.Exit(serveNode(tree, run))

@@ -60,7 +60,9 @@ export function withFirmware({ storage, allocate }: Context, vm: Draft, bios: st
 	return { ...vm, bios, efidisk0, machine: vm.machine || "q35" };
 }
 
-export const withTPM = ({ storage }: Context, vm: Draft, isOn: boolean): Draft => ({ ...vm, tpmstate0: isOn && storage ? `${storage}:1,version=v2.0` : "" });
+export function withTPM({ storage, allocate }: Context, vm: Draft, isOn: boolean): Draft {
+	return { ...vm, tpmstate0: isOn && storage ? `${allocate(storage, "1")},version=v2.0` : "" };
+}
 
 /** Chooses devices for which the installer has drivers. */
 function withDevices(context: Context, vm: Draft, hasVirtIO: boolean): Draft {

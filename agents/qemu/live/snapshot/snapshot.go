@@ -19,6 +19,7 @@ import (
 	"etcpve/agents/qemu/live/state"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/node"
+	"etcpve/agents/qemu/prepare/tpm"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 )
@@ -60,6 +61,9 @@ func (d *Driver) open(vmid uint32, volume string) (key string, b storage.Blockde
 
 // Snapshot keeps the state of a volume that QEMU has open, if QEMU has to.
 func (d live) Snapshot(ctx context.Context, v guest.Volume, name string) (bool, error) {
+	if v.Bus == "tpmstate" {
+		return true, d.holdTPM(ctx, func() error { return d.Catalog.Snapshot(ctx, v.Volume, name) })
+	}
 	key, b, err := d.open(d.VM, v.Volume)
 	switch {
 	case err != nil:
@@ -74,6 +78,9 @@ func (d live) Snapshot(ctx context.Context, v guest.Volume, name string) (bool, 
 
 // Delete forgets a state of one.
 func (d live) Delete(ctx context.Context, v guest.Volume, name string) (bool, error) {
+	if v.Bus == "tpmstate" {
+		return true, d.holdTPM(ctx, func() error { return d.Catalog.DeleteSnapshot(ctx, v.Volume, name) })
+	}
 	key, b, err := d.open(d.VM, v.Volume)
 	switch {
 	case err != nil:
@@ -84,6 +91,11 @@ func (d live) Delete(ctx context.Context, v guest.Volume, name string) (bool, er
 		return true, d.Command(ctx, d.VM, "blockdev-snapshot-delete-internal-sync", map[string]any{"device": cmdline.NodeName(key), "name": name}, nil)
 	}
 	return false, nil
+}
+
+// holdTPM keeps the VM's TPM from writing to its image while the storage changes that.
+func (d live) holdTPM(ctx context.Context, change func() error) error {
+	return tpm.Hold(ctx, cmdline.TPMSocket(d.RunDir, d.VM), change)
 }
 
 // Recover lets a guest go on whose state nobody is saving any more.

@@ -35,6 +35,7 @@ type Volume struct {
 	Unwritable error
 
 	Content string // its content type on a storage; "" for a path
+	Owner   uint32 // the VMID in its name on a storage
 
 	// Dependencies are the files that its header leads to, top down; Others are all that a
 	// program needs besides Path.
@@ -49,6 +50,14 @@ func (v Volume) Files() confine.Files {
 		return v.Others
 	}
 	return *v.Others.With(confine.Files{Write: []string{path}})
+}
+
+// Unlocked returns the volume for a program that neither takes nor respects QEMU's locks on its file.
+func (v Volume) Unlocked() Volume {
+	if v.Protocol == nil {
+		v.Protocol = merge(v.protocol(false), map[string]any{"locking": "off"})
+	}
+	return v
 }
 
 // Filename is what stands for the volume, in its format, on the command line of qemu-img.

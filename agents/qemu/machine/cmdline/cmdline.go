@@ -151,8 +151,9 @@ type Overlay struct {
 
 // A TPM is an emulator with its state and the socket QEMU finds it at.
 type TPM struct {
-	State, Socket string
-	Version2      bool
+	State    Volume
+	Socket   string
+	Version2 bool
 }
 
 // A builder collects the arguments of one guest.

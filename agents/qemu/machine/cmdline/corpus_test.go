@@ -264,7 +264,7 @@ func (b *bench) prepare(command cmdline.Command) error {
 		return nil
 	}
 	b.Cleanup(func() { backend.Stop(context.Background(), command.TPM.Socket) })
-	out, err := exec.Command("swtpm", "socket", "--tpmstate", "backend-uri=file://"+command.TPM.State+",mode=0600",
+	out, err := exec.Command("swtpm", "socket", "--tpmstate", "backend-uri=file://"+command.TPM.State.Path+",mode=0600",
 		"--ctrl", "type=unixio,path="+command.TPM.Socket, "--pid", "file="+command.TPM.Socket+".pid", "--terminate", "--daemon", "--tpm2").CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("swtpm: %w: %s", err, out)

@@ -141,6 +141,9 @@ func (b *builder) flash(image firmware.Build, template firmware.Template, o Opti
 	return nil
 }
 
+// TPMSocket returns the socket at which a guest's QEMU finds its TPM.
+func TPMSocket(runDir string, vmid uint32) string { return RunFile(runDir, vmid, "swtpm") }
+
 // tpm adds the device of an emulator that has to be started first.
 func (b *builder) tpm() error {
 	o, err := b.config.Options("tpmstate0", "file")
@@ -151,12 +154,14 @@ func (b *builder) tpm() error {
 	if err != nil {
 		return &KeyError{Key: "tpmstate0", Err: err}
 	}
-	if v.Format != "" && v.Format != "raw" {
-		return config.Errorf("tpmstate0", "the TPM emulator needs a raw volume, not %s", v.Format)
-	}
-	b.cmd.TPM = &TPM{State: v.Path, Socket: b.runFile("swtpm"), Version2: o["version"] == "v2.0"}
+	v.Format = cmp.Or(o["format"], v.Format, "raw")
+	b.cmd.TPM = &TPM{State: v, Socket: TPMSocket(b.host.RunDir, b.VMID), Version2: o["version"] == "v2.0"}
 	b.allow(confine.Files{Connect: []string{b.cmd.TPM.Socket}})
 	b.arg("-chardev", fmt.Sprintf("socket,id=tpmchar,path=%s", qdev.Escape(b.cmd.TPM.Socket)),
 		"-tpmdev", "emulator,id=tpmdev,chardev=tpmchar", "-device", map[bool]string{true: "tpm-tis-device", false: "tpm-tis"}[b.machine.ARM]+",tpmdev=tpmdev")
 	return nil
 }
+
+// NewerTPMRemedy is the way out for a TPM state that needs a newer libtpms than Debian 13 has.
+const NewerTPMRemedy = "install libtpms0 0.10 or newer, such as Proxmox VE's package; " +
+	"a new TPM works too, but lacks the old one's keys, so have BitLocker's recovery key ready"

@@ -1,7 +1,7 @@
 // Package backend runs the programs that serve a device of a VM from outside
-// its QEMU: the emulator of a TPM, and the server of a shared directory.
+// its QEMU: the server of a shared directory, and those of package tpm.
 //
-// It owns their command lines and finds one that an interrupted start left
+// It finds one that an interrupted start left
 // behind, by its pid file and the socket among its arguments. Each ends by
 // itself when QEMU hangs up. The package never restarts one: a device whose
 // server died stays dead until its guest is started again.
@@ -12,13 +12,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
-	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/machine/cmdline"
 )
@@ -28,40 +26,6 @@ const (
 	endWait    = 5 * time.Second
 	listenWait = 10 * time.Second
 )
-
-// A Runner runs a command of the machine.
-type Runner interface {
-	Run(ctx context.Context, c host.Command) ([]byte, error)
-}
-
-// TPM starts the emulator of a TPM. Where the tool for it is installed, a state
-// that is new first gets the keys and certificates of its maker.
-func TPM(ctx context.Context, run Runner, t cmdline.TPM, log string) error {
-	if err := Stop(ctx, t.Socket); err != nil {
-		return err
-	}
-	if _, err := exec.LookPath("swtpm_setup"); err == nil {
-		if err := manufacture(ctx, run, t); err != nil {
-			return err
-		}
-	}
-	argv := []string{
-		"swtpm", "socket", "--tpmstate", "backend-uri=file://" + t.State + ",mode=0600",
-		"--ctrl", "type=unixio,path=" + t.Socket + ",mode=0600", "--pid", "file=" + t.Socket + ".pid",
-		"--terminate", "--daemon", "--log", "file=" + log + ",level=1",
-	}
-	if t.Version2 {
-		argv = append(argv, "--tpm2")
-	}
-	if err := errors.Join(confine.Create(t.Socket+".pid", 0o600), confine.Create(log, 0o600)); err != nil {
-		return err
-	}
-	files := confine.Files{Write: []string{t.State, t.Socket + ".pid", log}, Listen: []string{filepath.Dir(t.Socket)}}
-	if _, err := run.Run(ctx, host.Command{Argv: argv, Confine: &files}); err != nil {
-		return err
-	}
-	return listens(ctx, t.Socket)
-}
 
 // servers of shared directories, the one written in Rust first.
 var servers = []string{"/usr/libexec/virtiofsd", "/usr/lib/virtiofsd", "/usr/lib/qemu/virtiofsd"}
@@ -78,7 +42,11 @@ func Share(ctx context.Context, s cmdline.Share, log string) error {
 	if err := Stop(ctx, s.Socket); err != nil {
 		return err
 	}
-	argv := append([]string{servers[i]}, arguments(s, strings.Contains(servers[i], "/qemu/"))...)
+	return Start(ctx, append([]string{servers[i]}, arguments(s, strings.Contains(servers[i], "/qemu/"))...), s.Socket, log)
+}
+
+// Start starts a program that outlives the agent, and waits until it has made its socket.
+func Start(ctx context.Context, argv []string, socket, log string) error {
 	// setsid lets it go at once, so that it is nobody's child to be waited for.
 	started, err := host.System{}.Start(host.Command{Argv: append([]string{"setsid", "--fork"}, argv...)}, log)
 	if err != nil {
@@ -87,7 +55,7 @@ func Share(ctx context.Context, s cmdline.Share, log string) error {
 	if err := started.Wait(); err != nil {
 		return fmt.Errorf("setsid: %w", err)
 	}
-	if err := listens(ctx, s.Socket); err != nil {
+	if err := AwaitSocket(ctx, socket); err != nil {
 		return fmt.Errorf("%w: %s", err, lastLine(log))
 	}
 	return nil
@@ -133,8 +101,8 @@ func either(yes, no string, which bool) string {
 	return no
 }
 
-// listens waits until a program has made its socket.
-func listens(ctx context.Context, socket string) error {
+// AwaitSocket waits until a program has made its socket.
+func AwaitSocket(ctx context.Context, socket string) error {
 	ctx, cancel := context.WithTimeout(ctx, listenWait)
 	defer cancel()
 	poll := time.NewTicker(10 * time.Millisecond)

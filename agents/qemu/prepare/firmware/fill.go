@@ -11,8 +11,15 @@ import (
 
 	"etcpve/agents/qemu/prepare/firmware/mscert"
 	"etcpve/agents/qemu/prepare/firmware/varstore"
+	"etcpve/agents/qemu/prepare/statedisk"
 	"etcpve/cfs/layout/statefile"
 )
+
+// A Disk is the volume with a guest's variable store.
+type Disk struct {
+	statedisk.Disk
+	Original string // the start of the name of the file that keeps a store that is converted
+}
 
 // A Template is what a variable store begins as.
 type Template struct {
@@ -34,7 +41,7 @@ func (t Template) Fill(ctx context.Context, d Disk) (warning string, err error) 
 	if err != nil {
 		return "", err
 	}
-	now, err := d.read(ctx, max(template.Size(), large))
+	now, err := d.Read(ctx, max(template.Size(), large))
 	if err != nil {
 		return "", err
 	}
@@ -44,7 +51,7 @@ func (t Template) Fill(ctx context.Context, d Disk) (warning string, err error) 
 		if err != nil {
 			return "", err
 		}
-		return warning, d.write(ctx, len(now), content)
+		return warning, d.Write(ctx, len(now), content)
 	case t.Resumes:
 	case size == small && template.Size() == large:
 		return t.convert(ctx, d, now)
@@ -60,8 +67,8 @@ func (t Template) Inspect(ctx context.Context, d Disk) (warning string, err erro
 	if t.Path == "" {
 		return "", nil
 	}
-	d.inUse = true
-	if now, err := d.read(ctx, large); err == nil && !blank(now) {
+	d.InUse = true
+	if now, err := d.Read(ctx, large); err == nil && !blank(now) {
 		warning = t.checkSecureBoot(now)
 	}
 	return warning, ctx.Err()
@@ -85,7 +92,7 @@ func (t Template) convert(ctx context.Context, d Disk, old []byte) (warning stri
 	now := old
 	for _, stage := range stages {
 		if err == nil {
-			now, err = stage, d.write(ctx, len(now), stage)
+			now, err = stage, d.Write(ctx, len(now), stage)
 		}
 	}
 	if err != nil {

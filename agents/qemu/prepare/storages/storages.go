@@ -62,7 +62,7 @@ func (r Resolver) Resolve(ctx context.Context, id string) (blockdev.Volume, erro
 		}
 	}
 	v.SyncOnly, v.BufferedSync = blocks(at.Config, v)
-	v.Content = at.Volume.Content
+	v.Content, v.Owner = at.Volume.Content, at.Volume.VMID
 	return withDependencies(v, b), nil
 }
 
@@ -88,13 +88,9 @@ func ForDrive(v blockdev.Volume, drive guest.Volume) (blockdev.Volume, error) {
 	return withDependencies(v, b), err
 }
 
-// Device is Resolve for a program that needs a file or a device.
+// Device is Resolve for a program that prefers a file or a device. A volume that cannot be one has no Path.
 func (r Resolver) Device(ctx context.Context, id string) (blockdev.Volume, error) {
-	v, err := Resolver{r.Devices()}.Resolve(ctx, id)
-	if err == nil && v.Path == "" {
-		err = fmt.Errorf("volume '%s' is not a file or device on this node: move it to another storage", id)
-	}
-	return v, err
+	return Resolver{r.Devices()}.Resolve(ctx, id)
 }
 
 // blocks tells where io_uring would hold QEMU up: always on LVM, where requests

@@ -24,7 +24,7 @@ export function NewVolume({ name, kind, node, sized = true, label }: Where & { n
 	usePlaced(path, `${name}.import-from`);
 	const storages = storagesFor(useStore((s) => s.resources) ?? [], { node, content: diskContent(kind) });
 	const [storage = "", size = ""] = get(path).split(":");
-	const hasFormat = kind === "qemu" && !name.startsWith("tpm") && size !== "cloudinit";
+	const hasFormat = kind === "qemu" && size !== "cloudinit";
 	const choose = (id: string) => set({ [path]: `${id}:${size}`, ...(hasFormat && { [`${name}.format`]: formatOn(id) }) });
 	useLayoutEffect(() => {
 		if (storages[0] && !storages.some((s) => s.value === storage)) choose(storages[0].value);

@@ -284,7 +284,7 @@ export function additions(g: Resource, values: Typed, fits: (key: string) => boo
 		offer("net", (key) => addCard(g, key)),
 		!hasCloudInitDrive(values) && offer("ide", (key) => allocate(g, key, `${storage}:cloudinit`), t("cloudInitDrive")),
 		offer("efidisk", (key) => allocate(g, key, newDisk("qemu", storage, "1"), ",efitype=4m,pre-enrolled-keys=1")),
-		offer("tpmstate", (key) => allocate(g, key, `${storage}:1`, ",version=v2.0")),
+		offer("tpmstate", (key) => allocate(g, key, newDisk("qemu", storage, "1"), ",version=v2.0")),
 		...Object.entries(drafts).map(([device, draft]) => offer(device, (key) => editSetting(g, key, draft))),
 	];
 }
@@ -315,10 +315,9 @@ const moving = (g: Resource) => (g.type === "lxc" ? "volume" : "disk");
 
 export async function moveDisk(g: Resource, disk: string) {
 	const config = await readConfig(g);
-	const formatFor = (storage: string) => (disk.startsWith("tpm") ? "" : formatOn(storage));
 	const body = ({ set }: Editor) => (
 		<Part>
-			<Setting name="storage" label={labelOf("targetstorage")} required help="" set={(storage) => set({ storage, format: formatFor(storage) })} />
+			<Setting name="storage" label={labelOf("targetstorage")} required help="" set={(storage) => set({ storage, format: formatOn(storage) })} />
 			<Settings names="format bwlimit" />
 			<Setting name="delete" label={t("deleteSource")} help={t("deleteSourceHelp")} />
 		</Part>

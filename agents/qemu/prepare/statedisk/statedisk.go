@@ -1,4 +1,6 @@
-package firmware
+// Package statedisk reads and writes the small volumes that hold the state of a VM's firmware and
+// TPM, in any format and on any storage.
+package statedisk
 
 import (
 	"context"
@@ -20,25 +22,24 @@ type Runner interface {
 	Run(ctx context.Context, c host.Command) ([]byte, error)
 }
 
-// A Disk is the volume with a guest's variable store.
+// A Disk is a volume whose content fits into memory.
 type Disk struct {
 	blockdev.Volume
-	Run      Runner
-	Scratch  string // a directory for the raw form of other formats
-	Original string // the start of the name of the file that keeps a store that is converted
+	Run     Runner
+	Scratch string // a directory for the raw form of other formats
 
 	// Grow enlarges a volume of a storage. It is nil for a plain file.
 	Grow func(ctx context.Context, bytes int64) error
 
-	inUse bool // another node's QEMU may hold its write lock
+	InUse bool // another program may hold its write lock, which Read then ignores
 }
 
-// isPlain reports whether the disk can be read and written without qemu-img.
-func (d Disk) isPlain() bool { return d.Format == "raw" && d.Protocol == nil }
+// IsPlain reports whether the disk can be read and written without qemu-img.
+func (d Disk) IsPlain() bool { return d.Format == "raw" && d.Protocol == nil }
 
 // viaRawFile calls do with the name of a temporary file, and what qemu-img may open.
 func (d Disk) viaRawFile(do func(raw string, files *confine.Files) error) error {
-	work, err := os.MkdirTemp(d.Scratch, "variables-") // other VMs start at the same time
+	work, err := os.MkdirTemp(d.Scratch, "state-") // other VMs start at the same time
 	if err != nil {
 		return err
 	}
@@ -46,8 +47,8 @@ func (d Disk) viaRawFile(do func(raw string, files *confine.Files) error) error 
 	return do(filepath.Join(work, "raw"), d.Files().With(confine.Files{Write: []string{work}}))
 }
 
-// read returns the start of the disk, up to a limit in bytes. A file that is not there is empty.
-func (d Disk) read(ctx context.Context, limit int64) (content []byte, err error) {
+// Read returns the start of the disk, up to a limit in bytes. A file that is not there is empty.
+func (d Disk) Read(ctx context.Context, limit int64) (content []byte, err error) {
 	readFile := func(path string) error {
 		f, err := os.Open(path)
 		if err != nil {
@@ -57,18 +58,19 @@ func (d Disk) read(ctx context.Context, limit int64) (content []byte, err error)
 		content, err = io.ReadAll(io.LimitReader(f, limit))
 		return err
 	}
-	if d.isPlain() {
+	if d.IsPlain() {
 		if err = readFile(d.Path); errors.Is(err, os.ErrNotExist) && !d.Device {
 			err = nil
 		}
 		return content, err
 	}
 	err = d.viaRawFile(func(raw string, files *confine.Files) error {
-		argv := []string{"qemu-img", "convert", "-q", "-f", d.Format, "-O", "raw"}
-		if d.inUse {
+		argv := []string{"qemu-img", "dd", "-f", d.Format, "-O", "raw"}
+		if d.InUse {
 			argv = append(argv, "-U")
 		}
-		if _, err := d.Run.Run(ctx, host.Command{Argv: append(argv, d.Filename(), raw), Confine: files}); err != nil {
+		argv = append(argv, fmt.Sprint("bs=", limit), "count=1", "if="+d.Filename(), "of="+raw)
+		if _, err := d.Run.Run(ctx, host.Command{Argv: argv, Confine: files}); err != nil {
 			return err
 		}
 		return readFile(raw)
@@ -76,19 +78,20 @@ func (d Disk) read(ctx context.Context, limit int64) (content []byte, err error)
 	return content, err
 }
 
-// write puts content at the start of a disk of which size bytes were read, and syncs it.
-func (d Disk) write(ctx context.Context, size int, content []byte) error {
+// Write puts content at the start of a disk of which size bytes were read, and syncs it.
+func (d Disk) Write(ctx context.Context, size int, content []byte) error {
 	if size < len(content) {
 		if err := d.enlarge(ctx, len(content)); err != nil {
-			return fmt.Errorf("the volume has %d bytes, but the UEFI variables need %d: %w", size, len(content), err)
+			return fmt.Errorf("the volume has %d bytes, but needs %d: %w", size, len(content), err)
 		}
 	}
-	if !d.isPlain() {
+	if !d.IsPlain() {
 		return d.viaRawFile(func(raw string, files *confine.Files) error {
 			if err := os.WriteFile(raw, content, 0o600); err != nil {
 				return err
 			}
-			argv := []string{"qemu-img", "convert", "-q", "-n", "-t", "writeback", "-f", "raw", "-O", d.Format, raw, d.Filename()}
+			// "-S 0" makes it one request. With a write cache, qemu-img would not report a failed flush.
+			argv := []string{"qemu-img", "convert", "-q", "-n", "-S", "0", "-t", "writethrough", "-f", "raw", "-O", d.Format, raw, d.Filename()}
 			_, err := d.Run.Run(ctx, host.Command{Argv: argv, Confine: files})
 			return err
 		})
@@ -105,8 +108,10 @@ func (d Disk) write(ctx context.Context, size int, content []byte) error {
 }
 
 func (d Disk) enlarge(ctx context.Context, size int) error {
+	const sector = 512
+	size = (size + sector - 1) / sector * sector
 	switch {
-	case d.isPlain() && !d.Device: // the file grows as it is written
+	case d.IsPlain() && !d.Device: // the file grows as it is written
 		return nil
 	case d.Grow != nil:
 		return d.Grow(ctx, int64(size))
