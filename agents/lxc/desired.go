@@ -52,7 +52,7 @@ func (a *Agent) Desired(v *view.View, key string) (Desired, error) {
 	if d.Text, d.Standing, err = a.files().ReadIn(v, vmid); err == nil && d.Text != nil {
 		file, problems := v.ParseGuest(layout.LXC, vmid, string(d.Text))
 		for _, p := range problems {
-			d.Problems = append(d.Problems, p.Place.Error())
+			d.Problems = append(d.Problems, p.Warning())
 		}
 		d.file, d.Main = file, guestkit.AsStarted(file).Main
 		for _, c := range guest.Conflicts(d.Main) {

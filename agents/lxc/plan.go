@@ -166,7 +166,7 @@ func (d Desired) goal() power.Goal {
 	if d.Main == nil {
 		return g
 	}
-	g.Source, g.Profile = d.Main.SourceKey(layout.LXC), d.Main.ProfileError()
+	g.Source, g.Unusable = d.Main.SourceKey(layout.LXC), d.file.StartError()
 	if key, found := unmade(d); found {
 		g.Unmade = reconcile.Pending{Key: key, Reason: notMade}
 	}

@@ -94,7 +94,7 @@ func readConfig(v *view.View, vmid uint32, content string) (file *guest.Config, 
 	file, found := v.ParseGuest(layout.QEMU, vmid, content)
 	c = Settings(guestkit.AsStarted(file))
 	for _, p := range found {
-		problems = append(problems, p.Place.Error())
+		problems = append(problems, p.Warning())
 	}
 	for _, warning := range guest.WithoutEffect(layout.QEMU, content) {
 		problems = append(problems, warning.Error())

@@ -94,7 +94,7 @@ func (d Desired) goal() power.Goal {
 		g.StartLock = g.StopLock
 	}
 	if d.file != nil {
-		g.Source, g.Profile = d.file.Main.SourceKey(layout.QEMU), d.file.Main.ProfileError()
+		g.Source, g.Unusable = d.file.Main.SourceKey(layout.QEMU), d.file.StartError()
 	}
 	if unmade, ok := hotplug.Unmade(d.Config); ok {
 		g.Unmade = reconcile.Pending(unmade)

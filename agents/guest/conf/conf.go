@@ -114,7 +114,7 @@ func (f Files) Load(ctx context.Context, vmid uint32) (*guest.Config, error) {
 func (f Files) parse(vmid uint32, content string) (*guest.Config, error) {
 	c, problems := view.Dir(f.Tree).ParseGuest(f.Kind, vmid, content)
 	for _, problem := range problems {
-		if !problem.Unknown {
+		if !problem.IsTolerated() {
 			return nil, fmt.Errorf("%s:%d: %s", f.Path(vmid), problem.Place.Line, strings.TrimSpace(problem.Error()))
 		}
 	}

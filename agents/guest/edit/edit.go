@@ -153,7 +153,7 @@ func CheckProtection(kind layout.Kind, before *guest.Section, removed []string) 
 		switch {
 		case !before.Has(key):
 		case series == "unused":
-			return fmt.Errorf("can't remove unused disk '%s' - protection mode enabled", strings.TrimPrefix(before.Get(key), "file="))
+			return fmt.Errorf("can't remove unused disk '%s' - protection mode enabled", guest.BareVolume(before.Get(key)))
 		case guest.IsVolume(kind, key):
 			return fmt.Errorf("can't remove drive '%s' - protection mode enabled", key)
 		}

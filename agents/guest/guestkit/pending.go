@@ -10,13 +10,7 @@ import (
 // AsStarted is a configuration with the changes that wait for a start in effect.
 func AsStarted(c *guest.Config) *guest.Config {
 	out := c.Clone()
-	for key := range c.Pending.Deletions() {
-		out.Main.Delete(key)
-	}
-	for _, key := range waiting(c) {
-		out.Main.Set(key, c.Pending.Get(key))
-	}
-	out.Pending = guest.NewSection()
+	out.Main, out.Pending = c.NextStart(), guest.NewSection()
 	return out
 }
 

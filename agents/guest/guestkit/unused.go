@@ -3,7 +3,6 @@ package guestkit
 import (
 	"errors"
 	"strconv"
-	"strings"
 
 	"etcpve/cfs/format/guest"
 )
@@ -19,7 +18,7 @@ func AddUnused(s *guest.Section, volume string) error {
 		switch value, ok := s.Lookup(key); {
 		case !ok:
 			free = key
-		case strings.TrimPrefix(value, "file=") == volume:
+		case guest.BareVolume(value) == volume:
 			return nil
 		}
 	}

@@ -2,7 +2,6 @@ package job
 
 import (
 	"context"
-	"strings"
 
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
@@ -39,7 +38,7 @@ func Owned(kind layout.Kind, s *guest.Section) (all []guest.Volume) {
 		}
 	}
 	for _, key := range s.Series("unused") {
-		all = append(all, guest.Volume{Kind: kind, Key: key, Bus: "unused", Volume: strings.TrimPrefix(s.Get(key), "file=")})
+		all = append(all, guest.Volume{Kind: kind, Key: key, Bus: "unused", Volume: guest.BareVolume(s.Get(key))})
 	}
 	return all
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/move"
@@ -191,7 +190,7 @@ func (a *Asked) localDisks() []method.Record {
 	storages, disks := a.Authorizer().Storages, []method.Record{}
 	volumes := guest.Volumes(a.Domain.Kind, a.Guest.Main)
 	for _, key := range a.Guest.Main.Series("unused") {
-		volumes = append(volumes, guest.Volume{Kind: a.Domain.Kind, Key: key, Bus: "unused", Volume: strings.TrimPrefix(a.Guest.Main.Get(key), "file=")})
+		volumes = append(volumes, guest.Volume{Kind: a.Domain.Kind, Key: key, Bus: "unused", Volume: guest.BareVolume(a.Guest.Main.Get(key))})
 	}
 	for _, v := range volumes {
 		id, _, ok := v.Storage()

@@ -2,7 +2,6 @@ package move
 
 import (
 	"etcpve/cfs/format/guest"
-	"strings"
 )
 
 // A use is one place in a configuration that names a volume.
@@ -20,7 +19,7 @@ func uses(c *guest.Config) (all []use) {
 			all = append(all, use{section: s, main: main, Volume: v})
 		}
 		for _, key := range s.Series("unused") {
-			v := guest.Volume{Kind: c.Kind, Key: key, Bus: "unused", Volume: strings.TrimPrefix(s.Get(key), "file=")}
+			v := guest.Volume{Kind: c.Kind, Key: key, Bus: "unused", Volume: guest.BareVolume(s.Get(key))}
 			all = append(all, use{section: s, main: main, Volume: v})
 		}
 		if id := s.Get("vmstate"); id != "" {

@@ -7,7 +7,6 @@ import (
 	"etcpve/agents/guest/edit"
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/reconcile"
-	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
 
@@ -81,7 +80,7 @@ type Goal struct {
 
 	Unmade   reconcile.Pending // a setting whose volume or address is yet to be allocated
 	Source   string            // "ostemplate" or "clone-from" while the configuration is not complete
-	Profile  error             // why the guest's profile cannot be used
+	Unusable error             // why the settings do not allow a start: see guest.Config.StartError
 	DownTime time.Duration     // how long a shutdown may take
 	Restart  string            // "always" or "on-failure" restart a guest that ends by itself
 	NoACPI   bool              // the guest cannot be asked to shut down
@@ -139,8 +138,8 @@ func Plan(g Goal, s Status) Decision {
 	if g.Source != "" { // the disks and NICs that the file lacks must not be unplugged
 		p.Steady, p.Pending = false, append(p.Pending, reconcile.Pending{Key: g.Source, Reason: "the guest's operating system is still being installed"})
 	}
-	if g.Profile != nil { // nor must the defaults replace the profile's values
-		p.Steady, p.Pending = false, append(p.Pending, reconcile.Pending{Key: edit.NextStart, Reason: guest.Use + ": " + g.Profile.Error()})
+	if g.Unusable != nil { // nor must defaults replace the profile's values, or unknown ones
+		p.Steady, p.Pending = false, append(p.Pending, reconcile.Pending{Key: edit.NextStart, Reason: g.Unusable.Error()})
 	}
 	return p.Decision
 }
@@ -186,7 +185,7 @@ func (p *planner) planOff() {
 	restarts := p.Restart == "always" || p.Restart == "on-failure" && p.Failure != ""
 	switch {
 	case unexpected && p.Phase == PhaseRebooting:
-		if p.Profile == nil && !p.deferStart() {
+		if p.Unusable == nil && !p.deferStart() {
 			p.do(DoStart, BootsAgain)
 		}
 	case p.Departing:
@@ -226,7 +225,7 @@ func (p *planner) startWaits() bool {
 	case p.StartLock != "":
 		p.wait(guestkit.Noun(p.Kind) + " is locked (" + p.StartLock + ")")
 	case p.deferStart():
-	case p.Source != "", p.Profile != nil: // Plan says why
+	case p.Source != "", p.Unusable != nil: // Plan says why
 	case p.Unmade.Key != "":
 		p.Pending = append(p.Pending, p.Unmade)
 	default:

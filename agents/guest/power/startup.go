@@ -11,6 +11,7 @@ import (
 
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/lazyregexp"
+	"etcpve/cfs/layout"
 )
 
 // A Startup is the value of "startup": when a guest starts and stops among
@@ -25,10 +26,10 @@ type Startup struct {
 
 var startupForm = lazyregexp.New(`^(?:(order|up|down)=)?(\d+)$`)
 
-// ParseStartup reads "[order=]N,up=SECONDS,down=SECONDS", each part optional.
+// ParseStartup reads "[order=]N,up=SECONDS,down=SECONDS", each part optional. Unknown parts are ignored.
 func ParseStartup(value string) (Startup, error) {
 	var s Startup
-	for part := range strings.SplitSeq(value, ",") {
+	for part := range strings.SplitSeq(guest.KnownValue(layout.QEMU, "startup", value), ",") {
 		if strings.TrimSpace(part) == "" {
 			continue
 		}

@@ -9,6 +9,7 @@ import (
 
 	"etcpve/agents/guest/edit"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/user"
 )
 
 // An Origin says who may have written the new settings of a guest.
@@ -46,7 +47,7 @@ func (j Authorizer) Authorize(c Change) error {
 	}
 	before := cmp.Or(c.Before, guest.New(j.Kind, j.VMID))
 	a := authorization{Authorizer: j, Change: c, privileged: isPrivileged(c.After.Main)}
-	if err := a.guestSection(before.Main, c.After.Main); err != nil {
+	if err := cmp.Or(a.addedUnknowns(before), a.guestSection(before.Main, c.After.Main)); err != nil {
 		return err
 	}
 	if c.Origin == FromCaller {
@@ -68,6 +69,21 @@ type authorization struct {
 	Authorizer
 	Change
 	privileged bool // the guest is a privileged container afterwards
+}
+
+// addedUnknowns refuses unknown parts and values that a user brings into the cluster: nobody can tell
+// which privilege they will need once they are known. A migration from another cluster always uses
+// a token, so root's tokens count as root if they may change the cluster.
+func (a authorization) addedUnknowns(before *guest.Config) error {
+	if a.Origin == FromGuest || a.Caller.User == user.Root && a.use("/", "Sys.Modify") == nil {
+		return nil
+	}
+	for _, e := range guest.Added(a.Kind, a.VMID, a.After.Text(), guest.StockOf(a.Kind, before.Text())) {
+		if e.Unknown.Name != "" {
+			return refuseAllButRoot("only root can set '%s' config with an unknown part or value: %s", e.Key, e.Message)
+		}
+	}
+	return nil
 }
 
 // originOf says who wrote the new value of a key.
@@ -140,7 +156,7 @@ func (a authorization) pending(before, after *guest.Config) error {
 	if err := a.section(was, is); err != nil {
 		return err
 	}
-	was, is = withPending(before), withPending(after)
+	was, is = before.NextStart(), after.NextStart()
 	if a.Origin == FromCaller {
 		if err := edit.CheckProtection(a.Kind, was, removedKeys(was, is)); err != nil {
 			return err

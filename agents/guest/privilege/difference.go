@@ -47,17 +47,3 @@ func sectionNames(before, after map[string]*guest.Section) []string {
 	maps.Copy(all, after)
 	return slices.Sorted(maps.Keys(all))
 }
-
-// withPending returns the settings that a guest has after its next start.
-func withPending(c *guest.Config) *guest.Section {
-	next := c.Main.Clone()
-	for key := range c.Pending.Deletions() {
-		next.Delete(key)
-	}
-	for _, key := range c.Pending.Keys() {
-		if key != "delete" {
-			next.Set(key, c.Pending.Get(key))
-		}
-	}
-	return next
-}

@@ -16,9 +16,9 @@ import (
 	"etcpve/cfs/layout"
 )
 
-// options reads a property string of a setting.
+// options reads the known parts of a property string. It fails for an unknown value.
 func (j Authorizer) options(key, value string) (schema.Values, error) {
-	return guest.Keys(j.Kind)[key].Format.Keys.Parse(value)
+	return guest.Keys(j.Kind)[key].Format.Keys.Parse(guest.KnownValue(j.Kind, key, value))
 }
 
 // resources authorizes what a setting makes the guest use: devices of the node, mappings,

@@ -132,7 +132,7 @@ func (j Authorizer) volumesOf(key, value, working string) error {
 	case guest.IsVolume(j.Kind, key):
 		return j.volume(key, value, working)
 	case strings.HasPrefix(key, "unused"):
-		return j.Volume(strings.TrimPrefix(value, "file="), storage.Images)
+		return j.Volume(guest.BareVolume(value), storage.Images)
 	case key == "vmstate":
 		return j.Volume(value, storage.Images)
 	case key == "vmstatestorage":

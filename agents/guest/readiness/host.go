@@ -12,6 +12,7 @@ import (
 
 	"etcpve/agents/guest/job"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )
 
@@ -28,6 +29,7 @@ func (c *Checker) checkHost(ctx context.Context, config *guest.Config, f *Findin
 	}
 	if config.Kind == layout.QEMU {
 		snippets, _ := config.Main.Values(config.Kind, "cicustom") // what cannot be read is reported as a bad line
+		delete(snippets, schema.Unread)
 		for _, kind := range slices.Sorted(maps.Keys(snippets)) {
 			if err := c.find(ctx, snippets[kind], false); err != nil {
 				missingUnlessHooked(config, "cicustom", err, f)

@@ -203,7 +203,7 @@ func (s *session) configure(ctx context.Context, c command) error {
 func ParseIncoming(kind layout.Kind, vmid uint32, text string) (*guest.Config, error) {
 	c, problems := guest.Parse(kind, vmid, text)
 	for _, problem := range problems {
-		if !problem.Unknown {
+		if !problem.IsTolerated() {
 			return nil, problem
 		}
 	}

@@ -112,7 +112,7 @@ func (s *sending) blank(ctx context.Context, c cargo) (string, error) {
 	}
 	options := map[string]any{"interface": v.Bus, "index": v.Index}
 	for name, value := range v.Options {
-		if name != "format" {
+		if name != "format" && name != schema.Unread {
 			options[name] = value
 		}
 	}

@@ -293,7 +293,7 @@ func listTakenOut(c *guest.Config, r *inventory.Record, volume string) error {
 	}
 	r.TakeOut(volume)
 	for _, key := range c.Main.Series("unused") {
-		if was := r.Volumes[volume]; c.Main.Get(key) == volume && was.Current && !was.Attached {
+		if was := r.Volumes[volume]; guest.BareVolume(c.Main.Get(key)) == volume && was.Current && !was.Attached {
 			warn(c, r, key, fmt.Sprintf("a save lacked the volume '%s', which is listed again; destroying the guest spares it, and '%s set %d --delete %s' deletes it",
 				volume, guestkit.Tool(c.Kind), c.VMID, key))
 		}

@@ -176,7 +176,7 @@ func (j Work) RepairConfigure(ctx context.Context) error {
 // to be removed: one that was unused already, holds a state that is given up or
 // data for cloud-init, or of which this is wanted.
 func (j Work) GiveUp(c *guest.Config, key, old string) (doomed []string, err error) {
-	volume := strings.TrimPrefix(old, "file=")
+	volume := guest.BareVolume(old)
 	plain := isBareVolume(key)
 	if !plain {
 		v, err := guest.ParseVolume(j.Kind, key, old)

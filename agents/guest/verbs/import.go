@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
@@ -58,7 +57,7 @@ func (j Work) ImportDisk(ctx context.Context) error {
 
 func unusedOf(c *guest.Config, volume string) string {
 	for _, key := range c.Main.Series("unused") {
-		if strings.TrimPrefix(c.Main.Get(key), "file=") == volume {
+		if guest.BareVolume(c.Main.Get(key)) == volume {
 			return key
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/guestkit"
@@ -299,7 +298,7 @@ func (j Work) dropUnused(ctx context.Context, volume string) error {
 func (j Work) forgetUnused(ctx context.Context, volume string) error {
 	return j.Edit(ctx, j.VMID, func(c *guest.Config) error {
 		for _, key := range c.Main.Series("unused") {
-			if strings.TrimPrefix(c.Main.Get(key), "file=") == volume {
+			if guest.BareVolume(c.Main.Get(key)) == volume {
 				c.Main.Delete(key)
 			}
 		}

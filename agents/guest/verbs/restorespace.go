@@ -181,7 +181,7 @@ func detach(c *guest.Config, volumes []string) error {
 
 func volumeOf(c *guest.Config, s *guest.Section, key string) string {
 	if isBareVolume(key) {
-		return strings.TrimPrefix(s.Get(key), "file=")
+		return guest.BareVolume(s.Get(key))
 	}
 	v, _ := guest.ParseVolume(c.Kind, key, s.Get(key)) // an invalid line names none
 	return v.Volume

@@ -55,7 +55,7 @@ func drive(c *guest.Config, key string) (guest.Volume, error) {
 		return guest.Volume{}, fmt.Errorf("disk '%s' does not exist", key)
 	}
 	if strings.HasPrefix(key, "unused") {
-		return guest.Volume{Kind: c.Kind, Key: key, Bus: "unused", Volume: strings.TrimPrefix(c.Main.Get(key), "file=")}, nil
+		return guest.Volume{Kind: c.Kind, Key: key, Bus: "unused", Volume: guest.BareVolume(c.Main.Get(key))}, nil
 	}
 	v, err := guest.ParseVolume(c.Kind, key, c.Main.Get(key))
 	if err != nil {

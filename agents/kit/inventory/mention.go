@@ -4,7 +4,6 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/lazyregexp"
@@ -40,7 +39,7 @@ func mentionsIn(kind layout.Kind, s *guest.Section, snapshot string) (all []Ment
 		}
 	}
 	for _, key := range append(s.Series("unused"), "vmstate") {
-		if volume := strings.TrimPrefix(s.Get(key), "file="); volume != "" {
+		if volume := guest.BareVolume(s.Get(key)); volume != "" {
 			all = append(all, Mention{Volume: volume, Key: key, Snapshot: snapshot})
 		}
 	}

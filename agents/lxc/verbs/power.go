@@ -33,7 +33,7 @@ func (j power) start(ctx context.Context) error {
 	if err := j.RefuseRunning(ctx); err != nil {
 		return err
 	}
-	if err := cmp.Or(j.RefuseLeaving(j.VMID), c.Main.ProfileError()); err != nil {
+	if err := cmp.Or(j.RefuseLeaving(j.VMID), c.StartError()); err != nil {
 		return err
 	}
 	if c.Main.Bool(layout.LXC, "template") {

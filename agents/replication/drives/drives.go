@@ -26,7 +26,7 @@ type Selection struct {
 func drivesOf(c *guest.Config, s *guest.Section) []guest.Volume {
 	all := guest.Volumes(c.Kind, s)
 	for _, key := range s.Series("unused") {
-		all = append(all, guest.Volume{Kind: c.Kind, Key: key, Bus: "unused", Volume: strings.TrimPrefix(s.Get(key), "file=")})
+		all = append(all, guest.Volume{Kind: c.Kind, Key: key, Bus: "unused", Volume: guest.BareVolume(s.Get(key))})
 	}
 	return all
 }

@@ -1,34 +1,30 @@
 package guest
 
 import (
-	"cmp"
-	"errors"
 	"slices"
 
 	"etcpve/cfs/format/noeffect"
-	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/layout"
 )
 
 // Check judges the content of a configuration before it is saved. Refusals
 // say where, which key and what was expected; a save with any must not be
-// accepted. Warnings are settings and sections that are not known or have no
+// accepted, unless the file has their cause already (see Added). Warnings are settings and sections that are not known or have no
 // effect: they are kept.
 func Check(kind layout.Kind, vmid uint32, content string) (refusals, warnings []*text.Error) {
 	_, problems := Parse(kind, vmid, content)
-	known := map[int]bool{}
 	for _, p := range problems {
 		place := p.Place
-		known[place.Line] = true
 		if p.Unknown {
+			place = place.AsKept()
 			warnings = append(warnings, &place)
 		} else {
 			refusals = append(refusals, &place)
 		}
 	}
-	limits, twice := checkLines(kind, content, known)
-	return append(refusals, limits...), slices.Concat(warnings, twice, WithoutEffect(kind, content))
+	sources, twice := checkLines(kind, content)
+	return append(refusals, sources...), slices.Concat(warnings, twice, WithoutEffect(kind, content))
 }
 
 var fileNames = map[layout.Kind]string{layout.QEMU: noeffect.VM, layout.LXC: noeffect.Container}
@@ -47,10 +43,9 @@ func WithoutEffect(kind layout.Kind, content string) (warnings []*text.Error) {
 	return warnings
 }
 
-// checkLines judges what Parse leaves open: the limits of whole values, and
-// settings that a later line of the same section replaces. Lines in known have
-// a problem already.
-func checkLines(kind layout.Kind, content string, known map[int]bool) (refusals, warnings []*text.Error) {
+// checkLines judges what Parse leaves open: the lines that ask for a system, and
+// settings that a later line of the same section replaces.
+func checkLines(kind layout.Kind, content string) (refusals, warnings []*text.Error) {
 	var name sectionName
 	seen := map[string]int{}
 	for _, line := range text.Lines(content) {
@@ -67,20 +62,11 @@ func checkLines(kind layout.Kind, content string, known map[int]bool) (refusals,
 			if name.kind == specialSection || name.kind == unknownSection || parsed.key == "description" {
 				continue
 			}
-			if err := cmp.Or(checkLimits(FileKeys(kind)[parsed.key], parsed), checkSource(kind, name, parsed, seen)); err != nil && !known[line.Number] {
+			if err := checkSource(kind, name, parsed, seen); err != nil {
 				err.Line = line.Number
 				refusals = append(refusals, err)
 			}
 		}
 	}
 	return refusals, warnings
-}
-
-// checkLimits judges a value whose form Parse has judged.
-func checkLimits(p *schema.Property, parsed parsedLine) *text.Error {
-	var refusal *schema.Error
-	if p == nil || !errors.As(p.CheckLimits(parsed.value), &refusal) {
-		return nil
-	}
-	return &text.Error{Column: parsed.column, Key: parsed.key, Message: refusal.Reason}
 }

@@ -28,6 +28,7 @@ type Section struct {
 	Raw    []Raw // raw liblxc settings in the order written
 
 	profile inheritance
+	brought []text.Error // the unknown parts and values that it was read with; see Config.Stock
 }
 
 // A Raw is one raw liblxc setting.
@@ -85,7 +86,7 @@ func (s *Section) Len() int { return len(s.values) + len(s.Raw) }
 func (s *Section) Clone() *Section {
 	profile := s.profile
 	profile.taken = maps.Clone(profile.taken)
-	return &Section{values: maps.Clone(s.values), Raw: slices.Clone(s.Raw), profile: profile}
+	return &Section{values: maps.Clone(s.values), Raw: slices.Clone(s.Raw), profile: profile, brought: s.brought}
 }
 
 // Clone returns a copy that shares nothing.
@@ -231,7 +232,7 @@ func (c *Config) normal() *Config {
 		}
 	}
 	for _, key := range main.Keys() {
-		if strings.HasPrefix(key, "unused") && used[main.Get(key)] {
+		if strings.HasPrefix(key, "unused") && used[BareVolume(main.Get(key))] {
 			main.Delete(key)
 		}
 	}
@@ -243,14 +244,15 @@ func (c *Config) hasCloudInit() bool {
 }
 
 // Values reads the property string that a setting holds, against the table of
-// the guest's kind. An absent setting has no values.
+// the guest's kind. An absent setting has no values. With the error for an unknown
+// value come the parts that are understood.
 func (s *Section) Values(kind layout.Kind, key string) (schema.Values, error) {
 	value, ok := s.Lookup(key)
 	p := FileKeys(kind)[key]
 	if !ok || p == nil || p.Format.Keys == nil {
 		return nil, nil
 	}
-	return p.Format.Keys.Parse(value)
+	return p.Format.Keys.Read(value)
 }
 
 // runtime is the raw setting that holds one variable of a container's environment.

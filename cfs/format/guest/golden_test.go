@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"testing"
 
 	"etcpve/cfs/layout"
@@ -53,11 +54,27 @@ func TestGoldenParse(t *testing.T) {
 			if c.NonStrictError != nil {
 				t.Fatalf("lenient reading never stops, but must with %q", *c.NonStrictError)
 			}
+			for _, p := range problems { // Proxmox VE drops a line with an unknown value, which we keep
+				if p.Kept && !deleteUnknownValue(config, p.Place.Key) {
+					t.Errorf("line %d is not kept", p.Place.Line)
+				}
+			}
 			if got, want := config.Text(), read(t, "parse", c.Expected); got != want {
 				t.Errorf("text\n%s\nwant\n%s", got, want)
 			}
 		})
 	}
+}
+
+// deleteUnknownValue deletes a key from the first section in which its value is unknown.
+func deleteUnknownValue(c *Config, key string) bool {
+	for _, name := range c.sections() {
+		if s := c.section(name); slices.ContainsFunc(s.Unknowns(c.Kind), func(u Unknown) bool { return u.Key == key }) {
+			s.Delete(key)
+			return true
+		}
+	}
+	return false
 }
 
 func TestGoldenCorpus(t *testing.T) {

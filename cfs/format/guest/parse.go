@@ -1,6 +1,7 @@
 package guest
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -15,16 +16,26 @@ import (
 type Problem struct {
 	Place   text.Error // where it is and what is wrong, for people
 	Full    string     // in the wording of the tools, with its line feed
-	Unknown bool       // a setting that is not known, rather than one that is wrong
+	Unknown bool       // a setting, or a part of meta, that is not known: any save may add it
 	Kept    bool       // the setting was read all the same
 }
 
 // Error returns the wording of the tools.
 func (p *Problem) Error() string { return p.Full }
 
+// IsTolerated reports whether a newer release may have written the line, so that the guest can be
+// listed, edited and backed up with it.
+func (p *Problem) IsTolerated() bool { return p.Unknown || p.Place.Unknown.Name != "" }
+
+// Warning returns what a guest's status says of the problem.
+func (p *Problem) Warning() string {
+	kept := p.Place.AsKept()
+	return kept.Error()
+}
+
 // Parse reads a configuration. A line or section with a problem is left out
-// and reported, except that containers keep values they do not understand;
-// reading goes on. A strict reader takes the first problem as its error.
+// and reported, except that unknown parts and values of known settings are kept, and so are the
+// unknown settings of containers; reading goes on. A strict reader takes the first problem as its error.
 func Parse(kind layout.Kind, vmid uint32, content string) (*Config, []*Problem) {
 	r := &reader{config: New(kind, vmid), seen: map[sectionName]bool{}}
 	r.config.Digest = layout.Digest(content)
@@ -59,6 +70,11 @@ func (r *reader) report(column int, key, full, message string) {
 	})
 }
 
+// tolerate lets a file keep the line of the last problem, which a save may not add.
+func (r *reader) tolerate(what string) {
+	r.problems[len(r.problems)-1].Place.Unknown = text.Unknown{Name: what, Scope: r.name.header(r.config.Kind), Warning: what + " is kept, and has no effect"}
+}
+
 func (r *reader) take(line text.Line) {
 	r.line = line
 	parsed := readLine(r.config.Kind, line.Words())
@@ -88,6 +104,9 @@ func (r *reader) begin(parsed parsedLine) {
 		r.section = nil
 		r.report(parsed.column, "", "skipping unknown section: '"+parsed.value+"'\n",
 			"unknown section '"+parsed.value+"': a snapshot's name is a letter followed by letters, digits, '_' or '-'")
+		if strings.Contains(parsed.value, ":") { // as in [special:NAME]
+			r.tolerate("unknown section '[" + parsed.value + "]'")
+		}
 		return
 	}
 	if r.seen[r.name] {
@@ -121,6 +140,7 @@ func (r *reader) takeRaw(parsed parsedLine) {
 		return
 	}
 	r.report(1, parsed.key, "unable to parse config: "+r.line.Text+"\n", "this lxc.* setting is not allowed")
+	r.tolerate("unknown setting '" + parsed.key + "'")
 }
 
 func (r *reader) takeSetting(parsed parsedLine) {
@@ -151,32 +171,37 @@ func (r *reader) takeSetting(parsed parsedLine) {
 }
 
 func (r *reader) takeValue(parsed parsedLine) {
-	key := parsed.key
-	value, err := readValue(r.table()[key], key, parsed.value)
+	key, rule := parsed.key, r.table()[parsed.key]
+	value, err := readValue(rule, key, parsed.value)
 	if err != nil {
-		column, message := parsed.column, err.Reason
-		if err.Column > 0 {
-			column += err.Column - 1
-		}
-		if err.Key != "" {
-			message = err.Key + ": " + message
-		}
-		unknown := r.table()[key] == nil
-		if unknown {
-			column = 1
-		}
-		r.report(column, key, "unable to parse value of '"+key+"' - "+err.Message, message)
+		value = parsed.value
+	}
+	if rule == nil {
+		r.report(1, key, "unable to parse value of '"+key+"' - "+err.Message, err.Reason)
 		p := r.problems[len(r.problems)-1]
-		p.Unknown, p.Kept = unknown, r.config.Kind == layout.LXC
+		p.Unknown, p.Kept = true, r.config.Kind == layout.LXC
 		if !p.Kept {
 			return
 		}
-		value = parsed.value
+	} else if err != nil || rule.CheckLimits(value) != nil {
+		r.reportUnknowns(rule, parsed, err)
 	}
 	if key == "cdrom" && r.config.Kind == layout.QEMU {
 		key = "ide2"
 	}
 	r.section.Set(key, value)
+}
+
+// reportUnknowns reports each unknown part and value of a line. The tools' wording is that of
+// formErr, which is nil if the value has the right form.
+func (r *reader) reportUnknowns(rule *schema.Property, parsed parsedLine, formErr *schema.Error) {
+	at := text.Error{Line: r.line.Number, Column: parsed.column, Unknown: text.Unknown{Scope: r.name.header(r.config.Kind)}}
+	for _, u := range unknownsOf(rule, parsed.key, parsed.value) {
+		r.report(0, u.Key, "unable to parse value of '"+u.Key+"' - "+cmp.Or(formErr, u.Err).Message, "")
+		p := r.problems[len(r.problems)-1]
+		p.Place, p.Kept, p.Unknown = u.refusal(r.config.Kind, at), true, u.Key == meta && u.IsPart
+		r.section.brought = append(r.section.brought, p.Place)
+	}
 }
 
 func (r *reader) table() schema.Keys {
@@ -193,8 +218,7 @@ var (
 )
 
 // readValue turns a value into the form it is kept in. Limits and
-// enumerations of the whole value are not judged here: a file that holds an
-// outdated value must still be read. Message keeps the tools' wording.
+// enumerations of the whole value are not judged here. Message keeps the tools' wording.
 func readValue(p *schema.Property, key, value string) (string, *schema.Error) {
 	if p == nil {
 		return "", &schema.Error{Message: "unknown setting '" + key + "'\n", Reason: "unknown setting '" + key + "'"}

@@ -91,9 +91,9 @@ func profileValue(kind layout.Kind, e section.Entry) (string, error) {
 	if e.Key == "args" {
 		return value, nil
 	}
-	value, err := readValue(rule, e.Key, value)
+	read, err := readValue(rule, e.Key, rule.WithoutUnknownParts(value))
 	if err != nil {
 		return "", errors.New(err.Reason)
 	}
-	return value, nil
+	return read, nil
 }

@@ -21,17 +21,14 @@ type Net struct {
 	Options schema.Values // all settings, those above included
 }
 
-// ParseNet reads the value of one netN.
+// ParseNet reads the value of one netN. String writes its unknown parts and values back.
 func ParseNet(kind layout.Kind, key, value string) (Net, error) {
 	series, index, ok := Series(key)
 	p := Keys(kind)[key]
 	if !ok || series != "net" || p == nil {
 		return Net{}, fmt.Errorf("%s: not a network card", key)
 	}
-	options, err := p.Format.Keys.Parse(value)
-	if err != nil {
-		return Net{}, fmt.Errorf("%s: %w", key, err)
-	}
+	options, _ := p.Format.Keys.Read(value) // Check and StartError report unknown values
 	return Net{
 		Kind: kind, Key: key, Index: index, Options: options,
 		Model: options["model"], Name: options["name"], Bridge: options["bridge"],
@@ -42,8 +39,7 @@ func ParseNet(kind layout.Kind, key, value string) (Net, error) {
 // String returns the value in canonical form.
 func (n Net) String() string { return Keys(n.Kind)[n.Key].Format.Keys.Print(n.Options) }
 
-// Nets returns the network cards of a section by number. Those that cannot
-// be read are left out; Check has said why.
+// Nets returns the network cards of a section by number.
 func Nets(kind layout.Kind, s *Section) []Net {
 	var nets []Net
 	for _, key := range s.Series("net") {

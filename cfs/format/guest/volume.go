@@ -79,13 +79,14 @@ func Volumes(kind layout.Kind, s *Section) []Volume {
 	return volumes
 }
 
-// ParseVolume reads the value of one drive or mount point.
+// ParseVolume reads the value of one drive or mount point. Unknown parts and values are no error,
+// so that the volume is seen as in use; String writes them back.
 func ParseVolume(kind layout.Kind, key, value string) (Volume, error) {
 	if !IsVolume(kind, key) {
 		return Volume{}, fmt.Errorf("%s: not a volume", key)
 	}
-	options, err := FileKeys(kind)[key].Format.Keys.Parse(value)
-	if err != nil {
+	options, err := FileKeys(kind)[key].Format.Keys.Read(value)
+	if options[volumeKey(kind)] == "" {
 		return Volume{}, fmt.Errorf("%s: %w", key, err)
 	}
 	v := Volume{Kind: kind, Key: key, Bus: key, Options: options}

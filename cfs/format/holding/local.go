@@ -3,7 +3,6 @@ package holding
 import (
 	"maps"
 	"slices"
-	"strings"
 
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/guest"
@@ -40,7 +39,7 @@ func localVolumes(c *guest.Config, storages *section.Document, withUnused bool) 
 		ids := []string{s.Get("vmstate")}
 		for _, key := range s.Series("unused") {
 			if withUnused {
-				ids = append(ids, strings.TrimPrefix(s.Get(key), "file="))
+				ids = append(ids, guest.BareVolume(s.Get(key)))
 			}
 		}
 		for _, v := range guest.Volumes(c.Kind, s) {

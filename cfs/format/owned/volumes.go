@@ -31,7 +31,7 @@ func listedVolumes(c *guest.Config, except map[string]string) (all []string) {
 		all = append(all, v.Volume)
 	}
 	for _, key := range c.Main.Series("unused") {
-		all = append(all, strings.TrimPrefix(c.Main.Get(key), "file="))
+		all = append(all, guest.BareVolume(c.Main.Get(key)))
 	}
 	return all
 }
@@ -114,7 +114,7 @@ func (s *guestSave) keepEFIType() {
 // dropUnused removes the line that lists a volume as unused, and reports whether there was one.
 func (s *guestSave) dropUnused(volume string) bool {
 	for _, key := range s.result.Main.Series("unused") {
-		if strings.TrimPrefix(s.result.Main.Get(key), "file=") == volume {
+		if guest.BareVolume(s.result.Main.Get(key)) == volume {
 			s.result.Main.Delete(key)
 			return true
 		}

@@ -13,7 +13,8 @@ import (
 // and "1".
 type Values map[string]string
 
-// Parse reads a property string against its keys. The error is an *Error.
+// Parse reads a property string against its keys, and refuses unknown parts: use Read for a value
+// from a file. The error is an *Error.
 func (k Keys) Parse(value string) (Values, error) {
 	values, err := k.parse("", value)
 	if err != nil {
@@ -178,10 +179,10 @@ func (k Keys) defaultKey() string {
 // Print writes values in canonical order: the default key's value first and
 // bare, then required keys, then optional ones, each group by name. Sizes are
 // shortened to the largest unit that keeps them exact. Keys in skip are left
-// out.
+// out. What Read has not understood comes last.
 func (k Keys) Print(values Values, skip ...string) string {
 	var out property.String
-	done := map[string]bool{}
+	done := map[string]bool{Unread: true}
 	for _, key := range skip {
 		done[key] = true
 	}
@@ -214,7 +215,7 @@ func (k Keys) Print(values Values, skip ...string) string {
 	for _, key := range keys {
 		add(key, false)
 	}
-	return out.String()
+	return append(out, k.unreadParts(values)...).String()
 }
 
 // combined returns the key whose value is written together with key's value,

@@ -3,6 +3,7 @@
 package text
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 )
@@ -13,6 +14,20 @@ type Error struct {
 	Line, Column int // from 1; 0 means not known
 	Key          string
 	Message      string
+	Unknown      Unknown `json:"-"` // zero unless this refuses something that a newer release may have written
+}
+
+// An Unknown describes a part or value that a file may keep, but a save may not add. See schema.Stock.
+type Unknown struct {
+	Name    string // the same wherever its line moves
+	Scope   string // the section, in a file whose sections are copies of each other
+	Warning string // what is said of a file that has it
+}
+
+// AsKept returns what is said of a file that has the cause of e already.
+func (e Error) AsKept() Error {
+	e.Message = cmp.Or(e.Unknown.Warning, e.Message)
+	return e
 }
 
 // Error returns "file:line:column: key: message"; parts that are not known

@@ -10,7 +10,7 @@ func TestErrorNamesWhatIsKnown(t *testing.T) {
 		err  Error
 		want string
 	}{
-		{Error{"100.conf", 3, 8, "cores", "too small\n"}, "100.conf:3:8: cores: too small"},
+		{Error{File: "100.conf", Line: 3, Column: 8, Key: "cores", Message: "too small\n"}, "100.conf:3:8: cores: too small"},
 		{Error{Line: 3, Message: "too small"}, "3: too small"},
 		{Error{File: "a", Key: "b", Message: "c"}, "a: b: c"},
 		{Error{Message: "c"}, "c"},

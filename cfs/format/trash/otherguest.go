@@ -114,7 +114,7 @@ func disksOf(c *guest.Config) map[string]string {
 		}
 	}
 	for _, key := range c.Main.Series("unused") {
-		disks[key] = strings.TrimPrefix(c.Main.Get(key), "file=")
+		disks[key] = guest.BareVolume(c.Main.Get(key))
 	}
 	return disks
 }

@@ -168,7 +168,7 @@ func volumesOf(c *guest.Config) (all []string) {
 			all = append(all, v.Volume)
 		}
 		for _, key := range append(s.Series("unused"), "vmstate") {
-			all = append(all, strings.TrimPrefix(s.Get(key), "file="))
+			all = append(all, guest.BareVolume(s.Get(key)))
 		}
 	}
 	slices.Sort(all)

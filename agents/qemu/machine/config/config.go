@@ -10,8 +10,10 @@ import (
 	"strconv"
 	"strings"
 
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/property"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout"
 )
 
 // A Config is the main section of a guest's configuration: each key with the
@@ -29,9 +31,9 @@ var aliases = map[string]string{
 }
 
 // Options splits the value of a key; a part without a key of its own is filed
-// under bare.
+// under bare. Unknown parts are left out, so that they never reach QEMU.
 func (c Config) Options(key, bare string) (Options, error) {
-	parts, err := property.Split(c[key])
+	parts, err := property.Split(guest.KnownValue(layout.QEMU, key, c[key]))
 	if err != nil {
 		return nil, Errorf(key, "%w", err)
 	}
