@@ -70,6 +70,6 @@ func (a *Agent) firmwareWarnings(d Desired, s State) []string {
 	if c["bios"] != "ovmf" {
 		return nil
 	}
-	warnings := cmdline.FirmwareWarnings(c, cmdline.Host{Arch: hardware.Arch(), Node: a.Node, OnlyLarge: firmware.OnlyLarge(a.Firmware)})
+	warnings := cmdline.FirmwareWarnings(c, cmdline.Host{Arch: hardware.Arch(), Node: a.Node, Firmware: firmware.Installed(a.Firmware)})
 	return slices.DeleteFunc(warnings, func(w string) bool { return slices.Contains(s.Record.Warnings, w) })
 }

@@ -63,7 +63,7 @@ func (a *Agent) inspect(binary string) (cmdline.Host, error) {
 	}
 	mappings := hardware.Mappings{Tree: a.Tree, Node: a.Node}
 	h := cmdline.Host{
-		Binary: binary, RunDir: a.RunDir, Scratch: a.scratch(), Firmware: a.Firmware, OnlyLarge: firmware.OnlyLarge(a.Firmware),
+		Binary: binary, RunDir: a.RunDir, Scratch: a.scratch(),
 		Sealed: a.Sealed, Node: a.Node, Arch: hardware.Arch(), CPUVendor: hardware.CPUVendor(), AddressBits: hardware.AddressBits(), Encryption: hardware.Encryption(), Bridge: bridgeport.New().MTU,
 		Functions: hardware.Functions, USB: mappings.USB, PCI: mappings.PCI, Directory: mappings.Directory,
 	}
@@ -92,7 +92,7 @@ func (a *Agent) hostWith(accel string, c cmdline.Config) (cmdline.Host, error) {
 	if err != nil {
 		return h, err
 	}
-	h.KVM = accel == record.KVM
+	h.KVM, h.Firmware = accel == record.KVM, firmware.Installed(a.Firmware)
 	h.Models, err = a.cpuModels()
 	return h, err
 }

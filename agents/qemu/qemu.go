@@ -36,7 +36,6 @@ import (
 	"etcpve/agents/qemu/live/hotplug/apply"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/prepare/cgroup"
-	"etcpve/agents/qemu/prepare/firmware"
 	"etcpve/agents/qemu/prepare/probe"
 	"etcpve/cfs/layout"
 )
@@ -68,7 +67,7 @@ type Options struct {
 	// Sealed keeps guests from reaching anything outside of them.
 	Sealed bool
 
-	// Firmware is the directory of the UEFI builds; default /usr/share/OVMF.
+	// Firmware is the directory of the UEFI builds; by default, firmware.Installed chooses it.
 	Firmware string
 
 	Boot    *power.Boot           // of all kinds of guest; default that of VMs alone
@@ -110,7 +109,6 @@ func New(o Options) (*Agent, error) {
 	defaultTo(&o.Locks, "/var/lock/qemu-server")
 	defaultTo(&o.Binary, "qemu-system-x86_64")
 	defaultTo(&o.Slice, cgroup.Slice)
-	defaultTo(&o.Firmware, firmware.Dir)
 	if o.BootID == "" {
 		id, err := host.Proc.BootID()
 		if err != nil {

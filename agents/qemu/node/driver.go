@@ -13,8 +13,10 @@ import (
 	"etcpve/agents/qemu/live/agentchannel"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/prepare/firmware"
+	"etcpve/agents/qemu/prepare/firmware/mscert"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/schema"
 )
 
 var (
@@ -120,8 +122,8 @@ func (p Node) Make(ctx context.Context, j job.Job, vmid uint32, w *job.Wish) (bo
 		return true, err
 	}
 	storageID, _, isNew := guest.NewVolume(w.Volume.Volume)
-	if isNew && w.Bus == "efidisk" && w.Options["efitype"] == "" && firmware.OnlyLarge(firmware.Dir) {
-		w.Options["efitype"] = "4m"
+	if isNew && w.Bus == "efidisk" {
+		completeEFIOptions(w.Options)
 	}
 	r := storage.Request{Format: w.Options["format"], Bytes: p.ContentSize(w.Volume)}
 	switch {
@@ -137,6 +139,17 @@ func (p Node) Make(ctx context.Context, j job.Job, vmid uint32, w *job.Wish) (bo
 		return false, nil
 	}
 	return true, j.Allocate(ctx, vmid, w, storageID, r)
+}
+
+// completeEFIOptions says in the options of a new EFI disk what its first start will put into it.
+func completeEFIOptions(o map[string]string) {
+	if o["efitype"] == "" && firmware.Installed("").OnlyLarge() {
+		o["efitype"] = "4m"
+	}
+	hasKeys := o["efitype"] == "4m" && schema.IsTrue(o["pre-enrolled-keys"], false)
+	if hasKeys && o["ms-cert"] == "" && mscert.Available(mscert.Places()) == mscert.Newest {
+		o["ms-cert"] = mscert.Newest
+	}
 }
 
 // AllocateCloudInit makes the volume for what cloud-init reads. One that is there

@@ -68,13 +68,28 @@ func onlyLastSignature(program []byte) []byte {
 	return append(program[:at:at], table...)
 }
 
+func TestANewVMStartsWhatTheNewKeySigned(t *testing.T) {
+	system.Test(t)
+	n := newNode(t)
+	n.uefi("raw")
+	n.do(Configure, 100, "efidisk0", "local:1,efitype=4m,pre-enrolled-keys=1")
+	log := n.do(Start, 100)
+	_, err := os.Stat("/usr/lib/python3/dist-packages/virt/firmware/certs/WindowsUEFICA2023.pem")
+	if hasAll := err == nil; strings.Contains(n.conf(100), "ms-cert=2023k") != hasAll || strings.Contains(log, "python3-virt-firmware") == hasAll {
+		t.Errorf("all certificates are installed: %t, but the VM has\n%s\nand its start says\n%s", hasAll, n.conf(100), log)
+	}
+	n.shell(100, "", `Failed to open \EFI\BOOT\grubx64.efi`) // says shim, which has started
+}
+
 // TestEnrolledFirmwareStartsWhatTheNewKeySigned boots a VM with Secure Boot before
 // and after.
 func TestEnrolledFirmwareStartsWhatTheNewKeySigned(t *testing.T) {
 	system.Test(t)
 	n := newNode(t)
 	n.uefi("qcow2")
-	n.do(Start, 100)
+	if log := n.do(Start, 100); !strings.Contains(log, "run 'qm enroll-efi-keys'") {
+		t.Errorf("the start has no warning about the old certificates:\n%s", log)
+	}
 	n.shell(100, "", "Access Denied")
 	n.refuse("VM 100 is running", Enroll, 100)
 	n.do(Stop, 100)
@@ -106,7 +121,7 @@ func TestEnrollRefuses(t *testing.T) {
 	path, err := n.Catalog.Path("local:100/vm-100-disk-0.raw")
 	n.must(err)
 	n.must(os.WriteFile(path, make([]byte, 528<<10), 0o600))
-	n.refuse("efidisk0: the EFI disk is still empty: the first start initializes it with the certificates that ms-cert selects", Enroll, 100)
+	n.refuse("efidisk0: the EFI disk is still empty: the first start initializes it with the newest certificates", Enroll, 100)
 }
 
 // TestEnrollThatIsKilled lets the next agent do it.

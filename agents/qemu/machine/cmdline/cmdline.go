@@ -28,18 +28,17 @@ import (
 
 // A Host is what the command line depends on besides the configuration.
 type Host struct {
-	Binary    string  // the QEMU to run
-	QEMU      Version // of Binary
-	KVM       bool    // guests really run under KVM here
-	VhostNet  bool    // the kernel has vhost-net
-	Firmware  string  // directory with the OVMF_*.fd files
-	OnlyLarge bool    // there are none for variables of 2 MB
-	RunDir    string  // where sockets, pid files and volatile state live
-	CDROM     string  // the node's own drive, for the volume "cdrom"; may be empty
-	HugeDir   string  // default HugeDir
-	Scratch   string  // directory for what a drive with snapshot=1 writes
-	Arch      string  // of the node: x86_64 or aarch64
-	CPUVendor string  // of the node's CPU, as CPUID has it
+	Binary    string       // the QEMU to run
+	QEMU      Version      // of Binary
+	KVM       bool         // guests really run under KVM here
+	VhostNet  bool         // the kernel has vhost-net
+	Firmware  firmware.Set // the UEFI builds that are installed
+	RunDir    string       // where sockets, pid files and volatile state live
+	CDROM     string       // the node's own drive, for the volume "cdrom"; may be empty
+	HugeDir   string       // default HugeDir
+	Scratch   string       // directory for what a drive with snapshot=1 writes
+	Arch      string       // of the node: x86_64 or aarch64
+	CPUVendor string       // of the node's CPU, as CPUID has it
 
 	AddressBits int // of physical memory, that the node's CPU has; 0 if it does not say
 

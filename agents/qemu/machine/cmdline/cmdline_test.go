@@ -10,12 +10,14 @@ import (
 	"testing"
 
 	"etcpve/agents/qemu/machine/cmdline"
+	"etcpve/agents/qemu/prepare/firmware"
 )
 
 // plain is a host with a bridge of MTU 1500, volumes below /v and no KVM.
 func plain() (cmdline.Host, func(string) (cmdline.Volume, error)) {
 	host := cmdline.Host{
-		Binary: "qemu", QEMU: cmdline.Version{Major: 7, Minor: 2}, RunDir: "/run/q", Firmware: "/fw",
+		Binary: "qemu", QEMU: cmdline.Version{Major: 7, Minor: 2}, RunDir: "/run/q",
+		Firmware: firmware.Set{Dir: "/fw", Files: []string{"../ovmf/OVMF.amdsev.fd", "../ovmf/OVMF.inteltdx.fd"}},
 		Bridge: func(name string) (int, bool) {
 			mtu := map[string]int{"vmbr0": 1500, "overlay": 1450}[name]
 			return mtu, mtu > 0

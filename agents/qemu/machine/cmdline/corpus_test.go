@@ -131,7 +131,7 @@ func newBench(t *testing.T, corpus string) *bench {
 	b.host = cmdline.Host{
 		Binary: "qemu-system-" + map[bool]string{true: "aarch64", false: "x86_64"}[runtime.GOARCH == "arm64"], QEMU: cmdline.Version{Major: 7, Minor: 2},
 		Node: "n1", Arch: map[bool]string{true: "aarch64", false: "x86_64"}[runtime.GOARCH == "arm64"],
-		RunDir: dir, Scratch: dir, Firmware: "/usr/share/OVMF", CDROM: cdrom, HugeDir: filepath.Join(dir, "huge"),
+		RunDir: dir, Scratch: dir, Firmware: firmware.Set{Dir: firmware.Dir}, CDROM: cdrom, HugeDir: filepath.Join(dir, "huge"),
 		Models: map[string]cmdline.Options{
 			"alldefault": {}, "qemu64": {"reported-model": "athlon", "flags": "+aes;+avx;-kvm_pv_unhalt", "phys-bits": "40", "hv-vendor-id": "testvend"},
 		},

@@ -3,29 +3,38 @@ package cmdline
 import (
 	"cmp"
 	"fmt"
+	"strings"
 
 	"etcpve/agents/kit/confine"
 	"etcpve/agents/qemu/machine/config"
 	"etcpve/agents/qemu/machine/qdev"
 	"etcpve/agents/qemu/prepare/firmware"
+	"etcpve/agents/qemu/prepare/firmware/mscert"
 )
 
-// build is the one of UEFI for the guest.
+// build returns the UEFI build for the guest.
 func (b *builder) build(o Options) (firmware.Build, error) {
 	c, err := b.confidential()
-	large := o["efitype"] == "4m"
-	if b.host.OnlyLarge && !large && !b.machine.ARM && c.Kind() == "" {
-		return firmware.ForSavedState(b.host.Firmware), err // a VM that boots has been given efitype=4m
+	if err != nil {
+		return firmware.Build{}, err
 	}
-	return firmware.Choose(b.host.Firmware, firmware.Guest{
+	large := o["efitype"] == "4m"
+	if b.host.Firmware.OnlyLarge() && !large && !b.machine.ARM && c.Kind() == "" {
+		return b.host.Firmware.ForSavedState(), nil // a VM that boots has been given efitype=4m
+	}
+	build, err := b.host.Firmware.Choose(firmware.Guest{
 		ARM: b.machine.ARM, Q35: b.machine.Q35, Large: large, Keys: o.Bool("pre-enrolled-keys", false), Confidential: c.Kind(),
-	}), err
+	})
+	if err != nil {
+		return build, &KeyError{Key: map[bool]string{true: "intel-tdx", false: "amd-sev"}[c.Kind() == "tdx"], Err: err}
+	}
+	return build, nil
 }
 
 // needsLargerStore reports whether an EFI disk of the 2 MB layout has to be converted before the guest can boot.
 func (b *builder) needsLargerStore(o Options) bool {
 	c, _ := b.confidential() // build reports the error
-	return b.host.OnlyLarge && isVolume(o["file"]) && o["efitype"] != "4m" && !b.machine.ARM && c.Kind() == ""
+	return b.host.Firmware.OnlyLarge() && isVolume(o["file"]) && o["efitype"] != "4m" && !b.machine.ARM && c.Kind() == ""
 }
 
 // whyNoSecureBoot says why the guest's firmware ignores pre-enrolled-keys, or "".
@@ -35,7 +44,7 @@ func (b *builder) whyNoSecureBoot(o Options) string {
 	case !o.Bool("pre-enrolled-keys", false) || b.machine.ARM:
 	case c.Kind() != "":
 		return "Secure Boot is off: the firmware for guests with encrypted memory has no keys enrolled"
-	case o["efitype"] != "4m" && (!b.host.OnlyLarge || b.Resumes):
+	case o["efitype"] != "4m" && (!b.host.Firmware.OnlyLarge() || b.Resumes):
 		return "Secure Boot is off: pre-enrolled-keys needs a new EFI disk with efitype=4m"
 	case !b.machine.Q35:
 		return "Secure Boot needs machine: q35; on i440fx, Debian 13's firmware boots unsigned loaders"
@@ -43,13 +52,16 @@ func (b *builder) whyNoSecureBoot(o Options) string {
 	return ""
 }
 
-// FirmwareWarnings says what the next start will do about a guest's EFI disk otherwise than
-// configured. Of the host it needs only Arch, Node and OnlyLarge.
+// FirmwareWarnings says what a guest's UEFI firmware will do otherwise than configured.
+// Of the host it needs only Arch, Node and Firmware.
 func FirmwareWarnings(c Config, h Host) []string {
 	b := &builder{config: c, host: h}
 	o, err := c.Options("efidisk0", "file")
 	if err == nil {
 		b.machine, _, err = c.MachineType(c.IsARM(h.Arch), h.Node)
+	}
+	if err == nil {
+		b.boot, err = c.BootOrder()
 	}
 	if err != nil || c["bios"] != "ovmf" { // the start reports errors
 		return nil
@@ -60,7 +72,41 @@ func FirmwareWarnings(c Config, h Host) []string {
 	if why := b.whyNoSecureBoot(o); why != "" {
 		b.warn("efidisk0", why)
 	}
+	b.checkBootController()
 	return b.cmd.Warnings
+}
+
+// checkBootController warns if the guest's first disk is on a SCSI controller for which the firmware
+// has no driver. The start goes on, because the guest may boot from a CD or the network.
+func (b *builder) checkBootController() {
+	controller := cmp.Or(b.config["scsihw"], "lsi")
+	hasDriver := b.host.Firmware.BootsFrom(controller)
+	if b.machine.ARM && controller == "pvscsi" {
+		hasDriver = false
+	}
+	if disk := b.firstBootDisk(); !hasDriver && strings.HasPrefix(disk, "scsi") {
+		b.warn("scsihw", fmt.Sprintf("this node's UEFI firmware has no driver for %s and cannot boot from %s: "+
+			"attach that disk as %s and put it into the boot order, or set scsihw to virtio-scsi-single if the guest has that driver", controller, disk, b.freeSATAKey()))
+	}
+}
+
+// firstBootDisk returns the key of the first hard disk in the boot order, or "".
+func (b *builder) firstBootDisk() (first string) {
+	for _, key := range b.config.DriveKeys() {
+		index, boots := b.boot[key]
+		if boots && !b.config.IsCDROM(key) && (first == "" || index < b.boot[first]) {
+			first = key
+		}
+	}
+	return first
+}
+
+func (b *builder) freeSATAKey() string {
+	for i := 0; ; i++ {
+		if key := fmt.Sprint("sata", i); b.config[key] == "" {
+			return key
+		}
+	}
 }
 
 // volatileVars is the ending of the file with the variables of a guest that has
@@ -85,7 +131,7 @@ func (b *builder) firmware() error {
 		return err
 	}
 	b.cmd.LargerStore = b.needsLargerStore(o) && !b.Resumes
-	if b.cmd.LargerStore || b.host.OnlyLarge && !isVolume(o["file"]) {
+	if b.cmd.LargerStore || b.host.Firmware.OnlyLarge() && !isVolume(o["file"]) {
 		o["efitype"] = "4m"
 	}
 	image, err := b.build(o)
@@ -96,14 +142,15 @@ func (b *builder) firmware() error {
 	if why != "" {
 		b.warn("efidisk0", why)
 	}
+	b.checkBootController()
 	if image.Whole != "" {
 		b.allowRead(image.Whole)
 		b.arg("-bios", image.Whole)
 		return nil
 	}
 	template := firmware.Template{Path: image.Vars, SecureBoot: o.Bool("pre-enrolled-keys", false) && why == "", Resumes: b.Resumes}
-	if cert := o["ms-cert"]; o.Bool("pre-enrolled-keys", false) && cert != "2011" {
-		template.MSCert = cert
+	if o.Bool("pre-enrolled-keys", false) && o["ms-cert"] != "2011" {
+		template.MSCert = cmp.Or(o["ms-cert"], mscert.Newest)
 	}
 	return b.flash(image, template, o)
 }

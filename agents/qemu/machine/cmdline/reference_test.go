@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/qemu/live/state"
 	"etcpve/agents/qemu/machine"
 	"etcpve/agents/qemu/machine/cmdline"
+	"etcpve/agents/qemu/prepare/firmware"
 	"etcpve/fixtures/await"
 	"etcpve/fixtures/guardian"
 )
@@ -59,7 +60,7 @@ type realNode struct {
 func newRealNode(t *testing.T) realNode {
 	t.Helper()
 	host, _ := plain()
-	host.Binary, host.Firmware, host.OnlyLarge = "qemu-system-x86_64", "/usr/share/OVMF", true
+	host.Binary, host.Firmware = "qemu-system-x86_64", firmware.Debian13()
 	said, err := exec.Command(host.Binary, "--version").Output()
 	if err != nil {
 		t.Skip(err)

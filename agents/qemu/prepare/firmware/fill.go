@@ -105,7 +105,7 @@ func (t Template) convert(ctx context.Context, d Disk, old []byte) (warning stri
 	return warning, nil
 }
 
-// checkSecureBoot says why the variables switch off the Secure Boot that the guest's file asks for.
+// checkSecureBoot says how the variables fall short of the Secure Boot that the guest's file asks for.
 func (t Template) checkSecureBoot(image []byte) (warning string) {
 	if !t.SecureBoot {
 		return ""
@@ -121,6 +121,9 @@ func (t Template) checkSecureBoot(image []byte) (warning string) {
 		return "Secure Boot is off, because the EFI disk has no keys: pre-enrolled-keys applies only to a new disk"
 	case bytes.Equal(enabled, []byte{0}):
 		return "Secure Boot is switched off in the firmware's setup menu"
+	case t.MSCert != "" && mscert.IsOutdated(s):
+		return "the EFI disk lacks some of Microsoft's certificates of 2023, which new boot loaders need: " +
+			"suspend BitLocker if the guest uses it, stop the VM, and run 'qm enroll-efi-keys' for it"
 	}
 	return ""
 }
@@ -137,12 +140,15 @@ func (t Template) content() (content []byte, warning string, err error) {
 	}
 	done, err := mscert.Enroll(s, mscert.Places())
 	switch {
+	case errors.Is(err, mscert.ErrNoKeys) && !t.SecureBoot: // the command line has said why
+		return content, "", nil
 	case errors.Is(err, mscert.ErrNoKeys):
-		return content, "the firmware has no Secure Boot keys for this guest, so ms-cert has no effect", nil
+		return content, "Secure Boot is off, because the firmware's template has no keys", nil
 	case err != nil:
 		return nil, "", fmt.Errorf("%s: %w", t.Path, err)
 	case !mscert.Includes(done.Mark, t.MSCert):
-		warning = fmt.Sprintf("the new EFI disk only has the certificates of ms-cert=%s: %s", done.Mark, done.Advice())
+		warning = "the new EFI disk lacks some of Microsoft's certificates of 2023, which new boot loaders need: " +
+			mscert.Advice + ", stop the VM, and run 'qm enroll-efi-keys' for it"
 	}
 	copy(content, s.Image())
 	return content, warning, nil

@@ -104,7 +104,7 @@ func TestNewStoreHasTheCertificatesAskedFor(t *testing.T) {
 			if out, err := exec.Command("qemu-img", "create", "-q", "-f", format, v.Path, "528K").CombinedOutput(); err != nil {
 				t.Fatalf("%v: %s", err, out)
 			}
-			warning, err := Template{Path: "/usr/share/OVMF/" + c.template, MSCert: c.cert}.Fill(t.Context(), Disk{Volume: v, Run: host.System{}, Scratch: dir})
+			warning, err := Template{Path: "/usr/share/OVMF/" + c.template, MSCert: c.cert, SecureBoot: true}.Fill(t.Context(), Disk{Volume: v, Run: host.System{}, Scratch: dir})
 			if err != nil || (warning != "") != c.warns {
 				t.Errorf("%+v: warning %q, %v", c, warning, err)
 			}
@@ -166,5 +166,16 @@ func TestSecureBootThatTheGuestSwitchedOffIsAWarning(t *testing.T) {
 	}
 	if got, want := (Template{SecureBoot: true}).checkSecureBoot(s.Image()), "Secure Boot is switched off in the firmware's setup menu"; got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestOnlyAStoreThatTrustsMicrosoftNeedsItsNewCertificates(t *testing.T) {
+	template := Template{SecureBoot: true, MSCert: "2023k"}
+	for name, isMicrosofts := range map[string]bool{"OVMF_VARS_4M.ms.fd": true, "OVMF_VARS_4M.snakeoil.fd": false} {
+		image := ovmf.Read(t, filepath.Join(Dir, name))
+		want := isMicrosofts && !bytes.Contains(image, []byte("KEK 2K CA 2023"))
+		if got := template.checkSecureBoot(image); strings.Contains(got, "qm enroll-efi-keys") != want {
+			t.Errorf("%s: got the warning %q, want one: %t", name, got, want)
+		}
 	}
 }

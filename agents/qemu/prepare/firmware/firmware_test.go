@@ -19,20 +19,34 @@ func TestBuilds(t *testing.T) {
 		{Guest{ARM: true, Keys: true}, Build{Code: "/s/AAVMF/AAVMF_CODE.fd", Vars: "/s/AAVMF/AAVMF_VARS.ms.fd", Size: 67108864}},
 		{Guest{Confidential: "es", Large: true}, Build{Code: "/s/OVMF/OVMF_CODE_4M.fd", Vars: "/s/OVMF/OVMF_VARS_4M.fd", Size: 540672}},
 		{Guest{Confidential: "snp"}, Build{Whole: "/s/ovmf/OVMF.amdsev.fd"}},
-		{Guest{Confidential: "tdx"}, Build{Whole: "/s/ovmf/OVMF.inteltdx.fd"}},
+		{Guest{Confidential: "tdx"}, Build{Whole: "/s/ovmf/OVMF.inteltdx.ms.fd"}},
 	} {
-		if got := Choose("/s/OVMF", c.guest); got != c.want {
-			t.Errorf("%+v: %+v, want %+v", c.guest, got, c.want)
+		s := Set{Dir: "/s/OVMF", Files: []string{"../ovmf/OVMF.amdsev.fd", "../ovmf/OVMF.inteltdx.ms.fd"}}
+		if got, err := s.Choose(c.guest); err != nil || got != c.want {
+			t.Errorf("%+v: %+v, %v; want %+v", c.guest, got, err, c.want)
 		}
 	}
 }
 
 func TestInstalledFirmwareOfProxmoxIsUsed(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "OVMF_SEV_4M.fd")
-	if err := os.WriteFile(path, nil, 0o600); err != nil {
+	dir := filepath.Join(t.TempDir(), filepath.Base(ProxmoxDir))
+	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if got := Choose(filepath.Dir(path), Guest{Confidential: "snp"}); got.Whole != path {
-		t.Errorf("%+v", got)
+	if s := preferred(Installed(dir), Dir); s.Dir != Dir || s.BootsFrom("pvscsi") {
+		t.Errorf("with an empty directory: got %+v, want Debian's firmware", s)
+	}
+	for _, name := range []string{"OVMF_CODE_4M.fd", "OVMF_SEV_4M.fd", "OVMF_TDX_4M.ms.fd", "AAVMF_CODE.fd"} {
+		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s := preferred(Installed(dir), Dir)
+	for guest, want := range map[Guest]string{
+		{Large: true}: "OVMF_CODE_4M.fd", {Confidential: "snp"}: "OVMF_SEV_4M.fd", {Confidential: "tdx"}: "OVMF_TDX_4M.ms.fd", {ARM: true}: "AAVMF_CODE.fd",
+	} {
+		if got, err := s.Choose(guest); err != nil || got.Code+got.Whole != filepath.Join(dir, want) {
+			t.Errorf("%+v: got %+v, %v; want %s", guest, got, err, want)
+		}
 	}
 }

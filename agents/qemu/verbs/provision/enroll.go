@@ -99,16 +99,16 @@ func (j Work) enroll(ctx context.Context, v *guest.Volume) error {
 	}
 	before := cmp.Or(v.Options["ms-cert"], "2011")
 	if len(done.Added) == 0 && done.Mark == before && done.Mark != mscert.Newest {
-		return fmt.Errorf("all certificates that this node has are already enrolled: %s", done.Advice())
+		return fmt.Errorf("this node lacks some of Microsoft's certificates of 2023: %s", mscert.Advice)
 	}
 	for _, c := range done.Added {
 		j.Log.Printf("efidisk0: enrolling '%s' into %s", c.Name, c.Variable)
 	}
 	for _, c := range done.Missing {
-		j.Log.Warnf("efidisk0: certificate '%s' was not enrolled, because it is not installed on this node", c.Name)
+		j.Log.Printf("efidisk0: certificate '%s' was not enrolled, because it is not installed on this node", c.Name)
 	}
 	if done.Mark != mscert.Newest {
-		j.Log.Printf("efidisk0: to get the missing certificates, %s", done.Advice())
+		j.Log.Warnf("efidisk0: to get the missing certificates, %s", mscert.Advice)
 	}
 	if writes := s.Commit(); len(writes) > 0 {
 		if err := replace(ctx, b, writes); err != nil {
@@ -137,7 +137,7 @@ func (j Work) variables(ctx context.Context, b storage.Blockdev) (*varstore.Stor
 	defer f.Close()
 	content, err := io.ReadAll(io.LimitReader(f, varstore.MaxSize))
 	if err == nil && len(bytes.Trim(content, "\x00")) == 0 {
-		err = errors.New("the EFI disk is still empty: the first start initializes it with the certificates that ms-cert selects")
+		err = errors.New("the EFI disk is still empty: the first start initializes it with the newest certificates")
 	}
 	if err != nil {
 		return nil, err

@@ -54,7 +54,7 @@ func certificates() []Certificate {
 // administrator trusts.
 func Places() []string {
 	return []string{
-		"/usr/share/OVMF/*VARS*.fd", "/usr/share/AAVMF/*VARS*.fd",
+		"/usr/share/OVMF/*VARS*.fd", "/usr/share/AAVMF/*VARS*.fd", "/usr/share/pve-edk2-firmware/*VARS*.fd",
 		"/usr/lib/shim/*.signed*", unpacked.Root + "/usr/lib/shim/*.signed*",
 		"/usr/lib/python3/dist-packages/virt/firmware/certs/*.pem",
 		"/etc/secureboot/keys/*/*", "/usr/share/secureboot/keys/*/*",
@@ -70,13 +70,28 @@ type Enrolment struct {
 	Mark           string        // what the setting "ms-cert" says of the store
 }
 
-// Advice is how a node comes by the certificates that are missing.
-func (e Enrolment) Advice() string {
-	advice := "put Microsoft's files into /etc/secureboot/keys/db and /etc/secureboot/keys/KEK, or install python3-virt-firmware of a newer Debian"
-	if slices.ContainsFunc(e.Missing, func(c Certificate) bool { return c.Name == uefi }) {
-		advice = "install shim-signed, which has '" + uefi + "'; for the others, " + advice
+// Advice is how a node gets all the certificates of the Newest mark.
+const Advice = "install the package python3-virt-firmware, which Debian 12 has in bookworm-backports"
+
+// Available returns the mark that Enroll can reach with the files that match the patterns.
+func Available(places []string) string {
+	found, _ := search(places) // a malformed pattern finds nothing
+	isFound := map[string]bool{}
+	for _, c := range certificates() {
+		isFound[c.Name] = found[c.fingerprint] != nil
 	}
-	return advice
+	return mark(isFound)
+}
+
+// IsOutdated reports whether a store trusts Microsoft, and lacks certificates of the Newest mark.
+func IsOutdated(s *varstore.Store) bool {
+	db, _ := s.Get(varstore.Security, "db") // Open has read all variables
+	trusted := map[string]bool{}
+	for _, c := range certificates() {
+		lists, _ := s.Get(c.vendor, c.Variable)
+		trusted[c.Name], _ = holds(lists, c) // a damaged list has none
+	}
+	return bytes.Contains(db, []byte(owner)) && mark(trusted) != Newest
 }
 
 // Enroll adds the certificates that a store lacks and that are in files which match
