@@ -172,6 +172,17 @@ func TestEveryFailedJobNotifiesAndShowsInTheStatus(t *testing.T) {
 	s.awaitFile("tree/.status/jobs.cfg", "result guest on n1: failed: job errors (guests 101)\n", "error: the last run of job guest on n1 failed: job errors")
 }
 
+func TestNotificationModeNoneTellsNobody(t *testing.T) {
+	t.Parallel()
+	s := newScene(t).start()
+	s.must(s.backUp("vmid", "100", "notification-mode", "none"))
+	if err := s.backUp("vmid", "101", "notification-mode", "none", "mailto", "root"); err == nil || strings.TrimSpace(s.told()) != "" {
+		t.Errorf("got the error %v and the notifications %q, want a failure and none", err, s.told())
+	}
+	s.must(s.backUp("vmid", "100"))
+	s.await(s.told, "backup successful")
+}
+
 func TestAJobInTheCronFileRuns(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)

@@ -121,7 +121,8 @@ func (b Backups) notify(ctx context.Context, params map[string]string, r *report
 		to = nil
 	}
 	n := r.news(params["job-id"], failure)
-	if n.Failed || len(to) == 0 || get("mailnotification") != "failure" {
+	isWanted := n.Failed || len(to) == 0 || get("mailnotification") != "failure"
+	if isWanted && get("notification-mode") != "none" {
 		err := b.Tell(ctx, to, n)
 		if err != nil && n.Failed && len(to) > 0 {
 			log.Printf("notification: %s; using the targets of notifications.cfg instead", err)

@@ -181,8 +181,12 @@ func (a *Agent) resume(ctx context.Context, vmid uint32, action Action) error {
 	if err := a.prepare(ctx, vmid, action.Desired); err != nil {
 		return err
 	}
+	wantsClockSet := a.wantsClockSet(ctx, vmid)
 	if err := a.command(ctx, vmid, "cont", nil, nil); err != nil {
 		return err
+	}
+	if wantsClockSet {
+		a.setClock(ctx, vmid)
 	}
 	trim := false
 	if err := a.records().Update(vmid, func(r *record.Record) { trim, r.Trim, r.Begun = r.Trim, false, true }); err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"etcpve/agents/qemu/live/record"
@@ -20,7 +21,7 @@ func (a *Agent) records() record.Dir { return record.Dir(a.RunDir) }
 // keeps reports whether a file of the run directory outlives its VM: logs, what was asked
 // of its next start, and the sockets of the process that reads it for a backup.
 func keeps(ext string) bool {
-	return ext == "log" || strings.HasSuffix(ext, ".log") || ext == ResumeExt || ext == SkipLockExt || strings.HasPrefix(ext, BackupExt)
+	return ext == "log" || strings.HasSuffix(ext, ".log") || slices.Contains([]string{ResumeExt, SkipLockExt, SyncTimeExt}, ext) || strings.HasPrefix(ext, BackupExt)
 }
 
 // forget removes all traces of a VM that does not run, except its logs; its

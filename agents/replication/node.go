@@ -52,7 +52,7 @@ type Kind struct {
 	PID func(j job.Job) int // of a running guest
 
 	// Track returns a running guest that tracks its writes. scratch returns the directory for a volume's temporary files.
-	Track func(j job.Job, scratch func(volume string) string, say func(format string, args ...any)) replica.Tracker
+	Track func(j job.Job, freezes bool, scratch func(volume string) string, say func(format string, args ...any)) replica.Tracker
 	// Freeze blocks the writes of a running guest to its volumes while do runs.
 	Freeze func(ctx context.Context, j job.Job, volumes []string, do func() error) error
 	// Release undoes a Tracker's Hold, and the Freeze of a process that has died.

@@ -18,6 +18,7 @@ import (
 	"etcpve/agents/replication/volumes"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/image"
+	"etcpve/agents/storage/subvolumes"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
@@ -230,7 +231,7 @@ func (s *source) observeGuest(ctx context.Context) (map[string]replica.Tracked, 
 		return nil, err
 	}
 	if s.pid = s.kind.PID(s.guest); s.kind.Track != nil {
-		s.tracker = s.kind.Track(s.guest, func(volume string) string { return s.node.scratchDir(s.job.VMID, volume) }, s.say)
+		s.tracker = s.kind.Track(s.guest, !s.job.NoFreeze, func(volume string) string { return s.node.scratchDir(s.job.VMID, volume) }, s.say)
 		return s.tracker.Volumes(ctx)
 	}
 	devices, err := s.guest.Guest.Devices(ctx, s.job.VMID)
@@ -410,6 +411,11 @@ func (s *source) Hold(ctx context.Context, bases map[string]string, take func() 
 	if err := s.noteHold(func(*hold) {}); err != nil {
 		return err
 	}
+	return s.atOneMoment(ctx, take)
+}
+
+// atOneMoment calls take while the guest's volumes are as consistent as the job asks for.
+func (s *source) atOneMoment(ctx context.Context, take func() error) error {
 	var open []string
 	pause := false // a storage takes the snapshots of several volumes one after the other
 	for name, v := range s.volumes {
@@ -424,6 +430,11 @@ func (s *source) Hold(ctx context.Context, bases map[string]string, take func() 
 		return s.spoolAfter(ctx, func() error { return s.synchronizer.begin(ctx, s, take) })
 	case s.tracker != nil:
 		return s.spoolAfter(ctx, func() error { return s.tracker.Hold(ctx, s.having(tracked), pause && len(open) > 1, take) })
+	}
+	if s.job.NoFreeze && len(s.having(spooled)) == 0 { // an image that is read while it changes would be corrupt
+		if err := take(); !errors.Is(err, subvolumes.ErrChanging) {
+			return err
+		}
 	}
 	if pause { // the guest's agent would resume it
 		unlock, err := s.guest.Lock(ctx, s.job.VMID)

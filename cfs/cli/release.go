@@ -9,7 +9,7 @@ import (
 )
 
 // API is the version of Proxmox VE whose formats, commands and methods these are.
-const API = "9.1"
+const API = "9.3"
 
 // A Release says which state of the project a program was built from.
 type Release struct {

@@ -13,6 +13,7 @@ import (
 )
 
 var flagTexts = map[string]string{
+	"noautoscale":  "Suspend the autoscaling of placement groups in all pools.",
 	"nobackfill":   "Suspend the backfilling of placement groups.",
 	"nodeep-scrub": "Suspend deep scrubbing.",
 	"nodown":       "Ignore reports of failed OSDs, so that they are not marked down.",

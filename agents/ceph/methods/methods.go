@@ -55,7 +55,7 @@ func Table(o Options) []method.Method {
 		"osdid": schema.Integer().Must().Help("The number of the OSD."),
 		"flag":  schema.Choice(cephcluster.Flags...).Must().Help("The name of the flag."),
 	}
-	return method.Table(names, slices.Concat(d.clusterRows(), d.configRows(), d.flagRows(), d.daemonRows(), d.serviceRows(), d.osdRows(), d.poolRows(), d.fsRows(), d.nodeRows())...)
+	return method.Table(names, slices.Concat(d.clusterRows(), d.configRows(), d.flagRows(), d.muteRows(), d.daemonRows(), d.serviceRows(), d.osdRows(), d.poolRows(), d.fsRows(), d.nodeRows())...)
 }
 
 // Tasks returns the handlers of the tasks that follow an edit.

@@ -28,7 +28,7 @@ var harmless = []string{
 }
 
 // harmlessFlags are the cluster-wide flags under which a restart is safe.
-var harmlessFlags = []string{"nodeep-scrub", "noout", "noscrub", "notieragent"}
+var harmlessFlags = []string{"noautoscale", "nodeep-scrub", "noout", "noscrub", "notieragent"}
 
 // checkHealth returns a *state.Waiting while the cluster's health forbids the next restart.
 func checkHealth(c *state.Cluster, force bool) error {

@@ -11,6 +11,7 @@ import (
 
 	"etcpve/agents/kit/endpoint"
 	"etcpve/agents/kit/method"
+	"etcpve/cfs/cli"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
@@ -147,5 +148,5 @@ func (d domain) joining(_ context.Context, c *method.Call) (any, error) {
 	if !found {
 		return nil, method.BadParameter(map[string]string{"node": fmt.Sprintf("no such node '%s'", preferred)})
 	}
-	return method.Record{"nodelist": nodes, "preferred_node": preferred, "config_digest": digest, "totem": entries(root.Sections["totem"])}, nil
+	return method.Record{"nodelist": nodes, "preferred_node": preferred, "pve-version": cli.API + ".0", "config_digest": digest, "totem": entries(root.Sections["totem"])}, nil
 }

@@ -117,7 +117,8 @@ func (s scope) named() []method.Method {
 		{At: "GET " + aliases, Text: "List the firewall aliases, which are names for IP addresses and networks.", Do: s.listAliases, Needs: s.audit, Below: "name", Columns: "name cidr comment"},
 		{At: "POST " + aliases, Text: "Create a firewall alias.", Do: method.Silent(s.addAlias), Needs: s.modify, Keys: name.With(cidr).With(comment)},
 		{At: "GET " + aliases + "/{name}", Text: "Show a firewall alias.", Do: s.oneAlias, Needs: s.audit},
-		{At: "PUT " + aliases + "/{name}", Text: "Change or rename a firewall alias.", Do: method.Silent(s.setAlias), Needs: s.modify, Keys: cidr.With(comment).With(rename).With(digest())},
+		{At: "PUT " + aliases + "/{name}", Text: "Change or rename a firewall alias.", Do: method.Silent(s.setAlias), Needs: s.modify, Keys: comment.With(rename).With(digest()).With(schema.Keys{
+			"cidr": schema.Named("IPorCIDR").Help(cidr["cidr"].Description)})},
 		{At: "DELETE " + aliases + "/{name}", Text: "Delete a firewall alias.", Do: method.Silent(s.removeAlias), Needs: s.modify, Keys: digest()},
 
 		{At: "GET " + sets, Text: "List the IP sets.", Do: s.listSets, Needs: s.audit, Below: "name", Columns: "name comment"},

@@ -87,6 +87,7 @@ func TestNamesStandAboveTheirUse(t *testing.T) {
 		{"POST " + at + "/aliases name=home&cidr=192.0.2.0/24&comment=us", "null}", denied},
 		{"POST " + at + "/aliases name=home&cidr=192.0.2.1", `null,"message":"alias 'home' already exists"`, ""},
 		{"PUT " + at + "/aliases/home cidr=192.0.2.7&rename=desk", "null}", denied},
+		{"PUT " + at + "/aliases/desk comment=us", "null}", denied},
 		{"GET " + at + "/aliases/desk", `{"cidr":"192.0.2.7","comment":"us","digest":"`, denied},
 		{"POST " + at + "/ipset name=staff", "null}", denied},
 		{"POST " + at + "/ipset/staff cidr=dc/desk&comment=one", "null}", denied},

@@ -1,6 +1,7 @@
 package methods
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -95,7 +96,7 @@ func (s scope) setAlias(ctx context.Context, c *method.Call) error {
 			}
 			name = to
 		}
-		return d.Splice(a.Line, 1, noted(name+" "+c.Values["cidr"], remark(c, a.Comment)))
+		return d.Splice(a.Line, 1, noted(name+" "+cmp.Or(c.Values["cidr"], a.WrittenAddress), remark(c, a.Comment)))
 	})
 }
 

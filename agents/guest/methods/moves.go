@@ -15,7 +15,9 @@ import (
 	"etcpve/agents/kit/sample"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/noeffect"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/treefile"
@@ -68,7 +70,11 @@ func leave(ctx context.Context, a *Asked) error {
 	if err := a.mayUse(a.Values["targetstorage"]); err != nil {
 		return err
 	}
-	return a.LeaveToHA(MigrateByHA, map[string]string{"target": target})
+	err = a.LeaveToHA(MigrateByHA, map[string]string{"target": target})
+	if a.Task == MigrateByHA && a.Bool(tasks.SkipConfigCheck) {
+		a.Warnf("%s has no effect: %s", tasks.SkipConfigCheck, noeffect.HAChecksConfig)
+	}
+	return err
 }
 
 // Offline refuses a guest that runs, unless it may be moved while it does.

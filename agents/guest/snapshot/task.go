@@ -35,6 +35,11 @@ type Work struct {
 	// Returned is told of a volume that was returned to a snapshot; nil tells nobody.
 	Returned func(ctx context.Context, volume string) error
 
+	// AfterCreate is called when a snapshot is complete and the guest goes on. It may be nil.
+	AfterCreate func(ctx context.Context)
+	// BeforeRollback sees the configuration that a rollback is about to replace. It may be nil.
+	BeforeRollback func(c *guest.Config)
+
 	lackedSnapshot map[string]bool // the volumes that are known not to have had the new snapshot before
 }
 
@@ -66,7 +71,13 @@ func (j Work) Create(ctx context.Context) error {
 	if j.Bool("vmstate") {
 		j.CatchUp(ctx, j.VMID)
 	}
-	return j.snapshots().Create(ctx, j.VMID, name, j.Bool("vmstate"), j.Text("description"))
+	if err := j.snapshots().Create(ctx, j.VMID, name, j.Bool("vmstate"), j.Text("description")); err != nil {
+		return err
+	}
+	if j.AfterCreate != nil {
+		j.AfterCreate(ctx)
+	}
+	return nil
 }
 
 // Delete removes a snapshot.
@@ -90,6 +101,9 @@ func (j Work) Rollback(ctx context.Context) error {
 			}
 		}
 		j.LogHostPaths(snap, "is not rolled back")
+	}
+	if j.BeforeRollback != nil {
+		j.BeforeRollback(c)
 	}
 	err = j.snapshots().Rollback(ctx, j.VMID, j.Text("snapname"))
 	if now, e := j.Load(ctx, j.VMID); e == nil && !now.Main.Has("lock") {

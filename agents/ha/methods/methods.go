@@ -37,7 +37,11 @@ func Table(root, node string) []method.Method {
 		{At: "DELETE /cluster/ha/resources/{sid}", Tool: "ha-manager remove <sid>", Text: "Remove a guest from HA management. The guest itself is not deleted.", Do: method.Silent(d.remove), Needs: console,
 			Keys: schema.Keys{"purge": schema.Bool().Else(1).Help("Also remove the resource from all HA rules.")}},
 		{At: "POST /cluster/ha/resources/{sid}/migrate", Tool: "ha-manager crm-command migrate <sid> <node>", Text: "Request the migration of an HA resource to another node.",
-			Do: d.motion("migrate"), Needs: console, Keys: name("node")},
+			Do: d.motion("migrate"), Needs: console, Keys: name("node").With(schema.Keys{
+				"resource-type":        schema.Choice("ct", "vm").Help("Type of the resource. It is detected automatically if omitted."),
+				"skip-config-check":    schema.Bool().Else(0).Help("Has no effect: HA always checks that the target node knows the guest's settings."),
+				"with-conntrack-state": schema.Bool().Else(0).Help("Has no effect: HA always migrates the connections that the firewall tracks."),
+			})},
 		{At: "POST /cluster/ha/resources/{sid}/relocate", Tool: "ha-manager crm-command relocate <sid> <node>", Do: d.motion("relocate"), Needs: console, Keys: name("node"),
 			Text: "Request the relocation of an HA resource: it is stopped, then started on another node."},
 
@@ -65,6 +69,10 @@ func Table(root, node string) []method.Method {
 			Text: "Disarm (turn off) HA for the whole cluster. With the mode freeze, resources stay in their current state; with ignore, you can manage them by hand.",
 			Keys: schema.Keys{"resource-mode": schema.Choice("freeze", "ignore").Must().Help("How HA resources are treated while HA is disarmed: freeze keeps their state, ignore lets you manage them by hand.")}},
 		{At: "POST /cluster/ha/status/arm-ha", Tool: "ha-manager crm-command arm-ha", Text: "Arm HA again after it was disarmed.", Do: method.Silent(d.order("arm-ha")), Needs: console},
+
+		{At: "PUT /nodes/{node}/maintenance", Text: "Put a node into HA's maintenance mode, in which its HA resources move to other nodes, or take it out.",
+			Do: method.Silent(d.setMaintenance), Needs: method.On("/", "Sys.Modify"),
+			Keys: schema.Keys{"maintenance-mode": schema.Choice("enable", "disable").Must().Help("Whether the node enters or leaves maintenance mode.")}},
 	}...)
 }
 

@@ -8,8 +8,7 @@ import (
 )
 
 func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
-	const newer = "of Proxmox VE 9.2, which is newer than the recorded API"
-	methodtest.Check(t, Table("", ""), map[string]string{"POST /cluster/ha/resources: auto-rebalance": newer, "PUT /cluster/ha/resources/{sid}: auto-rebalance": newer})
+	methodtest.Check(t, Table("", ""), map[string]string{"POST /cluster/ha/resources/{sid}/migrate: resource-type": "Proxmox VE detects it too"})
 }
 
 func TestServicesUnderHighAvailability(t *testing.T) {
@@ -41,4 +40,24 @@ func TestServicesUnderHighAvailability(t *testing.T) {
 		{"GET /cluster/ha/status/manager_status", `{"lrm_status":{},"manager_status":{},"quorum":{"node":"n1","quorate":1}}}`, denied},
 		{"GET /cluster/ha", `[{"id":"groups"},{"id":"resources"},{"id":"rules"},{"id":"status"}]}`, denied},
 	})
+}
+
+func TestMaintenanceModeIsRequestedOfTheMaster(t *testing.T) {
+	tree := resttest.NewTree(t)
+	tree.Put(".members", `{"nodename":"n1","cluster":{"quorate":1},"nodelist":{"n1":{"online":1,"ip":"10.0.0.1"},"n2":{"online":1,"ip":"10.0.0.2"}}}`)
+	tree.Put("nodes/n2/config", "")
+	tree.Put("ha/manager_status", `{"node_status":{"n1":"maintenance","n2":"online"},"node_request":{"n1":{"maintenance":1}}}`)
+	s := tree.Serve(Table(tree.Dir, "n1"))
+	s.Want([][3]string{
+		{"PUT /nodes/n2/maintenance maintenance-mode=enable", `null}`, `null,"message":"Permission check failed (/, Sys.Modify)`},
+		{"GET /cluster/ha/status/current", `[{"id":"quorum","node":"n1","quorate":1,"status":"OK","type":"quorum"},` +
+			`{"id":"lrm:n1","maintenance-request-queued":0,"maintenance-requested":1,"node":"n1","status":"n1 (unable to read lrm status)","type":"lrm"},` +
+			`{"id":"lrm:n2","maintenance-request-queued":1,"maintenance-requested":0,`, ""},
+		{"PUT /nodes/n1/maintenance maintenance-mode=disable", `null}`, ""},
+	})
+	tree.Put("ha/manager_status", `{"disarm":{"mode":"freeze","state":"disarmed"}}`)
+	s.Want([][3]string{{"PUT /nodes/n1/maintenance maintenance-mode=enable", `null,"message":"HA is disarmed`, ""}})
+	if got, want := tree.Read("ha/crm_commands"), "enable-node-maintenance n2\ndisable-node-maintenance n1\n"; got != want {
+		t.Errorf("the master gets the commands %q, want %q", got, want)
+	}
 }

@@ -3,6 +3,7 @@ package methods
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -38,8 +39,22 @@ func (d domain) order(verb string, names ...string) func(context.Context, *metho
 	}
 }
 
+func (d domain) setMaintenance(ctx context.Context, c *method.Call) error {
+	if c.Values["maintenance-mode"] == "enable" {
+		return d.enableMaintenance(ctx, c)
+	}
+	return d.order("disable-node-maintenance", "node")(ctx, c)
+}
+
 // enableMaintenance warns of the guests that will not leave the node, and queues the command.
 func (d domain) enableMaintenance(ctx context.Context, c *method.Call) error {
+	status, err := d.Status()
+	if err != nil {
+		return err
+	}
+	if status.Disarm != nil {
+		return errors.New("HA is disarmed and moves no guests; run 'ha-manager crm-command arm-ha' first")
+	}
 	tree := view.Dir(d.Root)
 	all, err := tree.Guests()
 	if err != nil {
@@ -66,6 +81,9 @@ func (d domain) motion(verb string) func(context.Context, *method.Call) (any, er
 		sid, err := d.managed(c)
 		if err != nil {
 			return nil, err
+		}
+		if kind := c.Values["resource-type"]; kind != "" && !strings.HasPrefix(sid, kind+":") {
+			return nil, method.BadParameter(map[string]string{"resource-type": fmt.Sprintf("resource '%s' is not of type '%s'", sid, kind)})
 		}
 		node := c.Values["node"]
 		constraints, e1 := d.readConstraints()

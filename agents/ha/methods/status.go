@@ -83,9 +83,15 @@ func (d domain) current(_ context.Context, c *method.Call) (any, error) {
 		all = append(all, method.Record{"id": "fencing", "type": "fencing", "node": status.Master, "armed-state": d.State, "resource_mode": d.Mode,
 			"status": fmt.Sprintf("%s (%s)", d.State, d.Mode)})
 	}
+	queued, err := d.Queued()
+	if err != nil {
+		return nil, err
+	}
 	lrms := map[string]ha.LRMStatus{}
 	for _, node := range slices.Sorted(maps.Keys(status.Nodes)) {
 		r := method.Record{"id": "lrm:" + node, "type": "lrm", "node": node, "status": node + " (unable to read lrm status)"}
+		r["maintenance-requested"] = method.Flag(bool(status.Requests[node].Maintenance))
+		r["maintenance-request-queued"] = method.Flag(slices.Contains(queued, "enable-node-maintenance "+node) || slices.Contains(queued, "disable-node-maintenance "+node))
 		if lrm, err := d.LRM(node); err == nil && lrm.Timestamp != 0 {
 			lrms[node] = lrm
 			r["timestamp"], r["status"] = lrm.Timestamp, standing(node, status.DescribeLRM(node, lrm), lrm.Timestamp)

@@ -18,6 +18,7 @@ import (
 	"etcpve/agents/ha/crm"
 	"etcpve/agents/ha/files"
 	"etcpve/agents/ha/lrm"
+	"etcpve/cfs/cli"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/section"
@@ -28,7 +29,7 @@ import (
 
 // version is what nodes are known by to the conversion of groups: all nodes that
 // run this software understand rules.
-const version = "9.1.0"
+const version = cli.API + ".0"
 
 // crmStore is the CRM's way to the files, and its hands.
 type crmStore struct {

@@ -34,6 +34,7 @@ type Job struct {
 	Sync     bool   // the mode is sync
 	Keep     int    // how many older states the copy keeps
 	Verify   int64  // seconds between two comparisons of the whole copy; 0 for never
+	NoFreeze bool   // the guest's file systems are not frozen for a run
 	Disabled bool
 	Remove   string // local or full: the job is to be removed
 }
@@ -63,6 +64,7 @@ func parseJobs(text string) (jobs Jobs) {
 		keep, _ := strconv.Atoi(get("keep"))
 		j := Job{ID: s.ID, Keep: keep, VMID: vmid, Source: get("source"), Target: get("target"), Schedule: get("schedule"), Rate: get("rate"),
 			Storage: get("target-storage"), MaxAge: minutes * 60, Sync: get("mode") == "sync", Disabled: schema.IsTrue(get("disable"), false), Remove: get("remove_job")}
+		j.NoFreeze = schema.IsTrue(get("skip-freeze-fs"), false)
 		days, err := strconv.ParseInt(get("verify-days"), 10, 64)
 		if err != nil && !j.Sync { // a comparison suspends the mirror
 			days = defaultVerifyDays

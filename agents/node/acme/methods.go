@@ -270,7 +270,7 @@ func (d domain) aboutPlugins() []method.Method {
 
 func (d domain) aboutCertificates() []method.Method {
 	const at = " /nodes/{node}/certificates/acme"
-	modify := method.On("/nodes/{node}", "Sys.Modify")
+	modify := method.On("/nodes/{node}/certificates", "Sys.Modify")
 	force := func(text string) schema.Keys { return schema.Keys{"force": schema.Bool().Else(0).Help(text)} }
 	return []method.Method{
 		{At: "GET" + at, Text: "List the API paths for the node's ACME certificate.", Below: "name"},

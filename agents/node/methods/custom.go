@@ -19,7 +19,7 @@ import (
 // custom are the methods about a certificate of the administrator's. The API uses it from
 // the next connection on.
 func (d domain) custom() []method.Method {
-	modify := method.On("/nodes/{node}", "Sys.Modify")
+	modify := method.On("/nodes/{node}/certificates", "Sys.Modify")
 	const at = " /nodes/{node}/certificates/custom"
 	return []method.Method{
 		{At: "POST" + at, Tool: "pvenode cert set <certificates> <key>", Text: "Upload a custom TLS certificate for a node.", OnNode: true, Do: d.setCertificate, Needs: modify,

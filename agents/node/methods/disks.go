@@ -230,6 +230,7 @@ func (b block) record() method.Record {
 	r := method.Record{"devpath": b.Path, "size": b.Size, "type": kind, "gpt": method.Flag(b.PTType == "gpt"), "mounted": method.Flag(b.mounted()), "osdid": -1, "osdid-list": []int{},
 		"model": cmp.Or(b.Model, "unknown"), "serial": cmp.Or(b.Serial, "unknown"), "vendor": cmp.Or(strings.TrimSpace(b.Vendor), "unknown"), "wwn": cmp.Or(b.WWN, "unknown")}
 	r.Put("used", b.used())
+	r.Put("transport", b.Tran)
 	return r
 }
 

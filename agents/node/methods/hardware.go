@@ -25,7 +25,7 @@ func (d domain) hardware() []method.Method {
 			"verbose":             schema.Bool().Else(1).Help("Include details such as vendor and device names, not only the IDs."),
 		}},
 		{At: one, Text: "List the API paths for a PCI device.", Below: "method"},
-		{At: one + "/mdev", Text: "List the mediated device (mdev) types that a PCI device offers.", OnNode: true, Do: d.mediated, Needs: see},
+		{At: one + "/mdev", Text: "List the mediated device (mdev) types that a PCI device offers.", OnNode: true, Do: d.mediated, Authorize: maySeeMediated},
 		{At: "GET /nodes/{node}/hardware/usb", Text: "List the USB devices of a node.", OnNode: true, Do: listUSB, Needs: method.On("/", "Sys.Modify"), Columns: "busnum devnum vendid prodid manufacturer product"},
 	}
 }
@@ -196,4 +196,13 @@ func listUSB(context.Context, *method.Call) (any, error) {
 		all = append(all, r)
 	}
 	return all, err
+}
+
+// maySeeMediated lets those list the mdev types who may see all hardware, or the mapping that is asked for.
+func maySeeMediated(c *method.Call) error {
+	id := c.Values["pci-id-or-mapping"]
+	if isMapping := !strings.Contains(id, ":"); isMapping && c.Can("/mapping/pci/"+id, "Mapping.Use", "Mapping.Modify", "Mapping.Audit") {
+		return nil
+	}
+	return c.May(method.Need{Path: "/", Privileges: []string{"Sys.Audit", "Sys.Modify"}, Any: true})
 }

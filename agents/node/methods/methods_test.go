@@ -33,8 +33,8 @@ func TestNodesSayHowTheyAre(t *testing.T) {
 		{"GET /nodes/n1", `[{"name":"apt"},{"name":"capabilities"},{"name":"certificates"}`, ""},
 		{"GET /nodes/localhost/status", `{"boot-info":{"mode":"`, denied},
 		{"GET /nodes/n1/time", `{"localtime":`, denied},
-		{"GET /nodes/n1/version", `{"release":"9.1"`, `{"release":"9.1"`},
-		{"GET /version", `{"release":"9.1"`, ""},
+		{"GET /nodes/n1/version", `{"release":"9.3"`, `{"release":"9.3"`},
+		{"GET /version", `{"release":"9.3"`, ""},
 		{"GET /nodes/localhost/certificates/info", `[{"filename":"pve-ssl.pem","fingerprint":"`, ""},
 		{"GET /nodes/n2/version", `null,"message":"node 'n2' does not answer`, ""},
 	})
@@ -88,4 +88,17 @@ func TestTasksOfAllNodes(t *testing.T) {
 	if text := tree.Read("nodes/n1/tasks/" + running); text != "type: qmstop\nid: 100\nstop: 1\n" {
 		t.Errorf("%q", text)
 	}
+}
+
+func TestNarrowPrivilegesAreEnough(t *testing.T) {
+	tree, s := serve(t)
+	const denied = `null,"message":"Permission check failed`
+	tree.Put("user.cfg", tree.Read("user.cfg")+"acl:1:/nodes/n1/certificates:ann@pve:Administrator:\nacl:1:/mapping/pci/gpu:ann@pve:PVEMappingUser:\n")
+	s.Want([][3]string{
+		{"DELETE /nodes/n1/certificates/custom", "", "null}"},
+		{"POST /nodes/n1/apt/update", "", denied},
+		{"GET /nodes/n1/hardware/pci/gpu/mdev", "[]}", "[]}"},
+		{"GET /nodes/n1/hardware/pci/other/mdev", "[]}", denied},
+		{"GET /nodes/n1/hardware/pci/0000:00:00.0/mdev", "", denied},
+	})
 }

@@ -26,7 +26,7 @@ func (d domain) packages() []method.Method {
 	const shown = "Package OldVersion Version Origin"
 	return []method.Method{
 		{At: "GET /nodes/{node}/apt", Text: "List the API paths for package management (APT).", Below: "id"},
-		{At: "GET /nodes/{node}/apt/update", Text: "List the available package updates.", OnNode: true, Do: d.newer, Needs: modify, Columns: shown},
+		{At: "GET /nodes/{node}/apt/update", Text: "List the available package updates.", OnNode: true, Do: d.newer, Needs: method.OneOn("/nodes/{node}", "Sys.Audit", "Sys.Modify"), Columns: shown},
 		{At: "POST /nodes/{node}/apt/update", Text: "Refresh the package index, as apt-get update does.", OnNode: true, Needs: modify, Do: func(ctx context.Context, c *method.Call) (any, error) {
 			return d.hand(ctx, c, task.Request{Type: updateTask, Params: map[string]string{"notify": c.Values["notify"]}})
 		}, Keys: tasks.Parameters(updateTask)},

@@ -297,6 +297,7 @@ func (w *work) resume(ctx context.Context) (err error) {
 		if err := w.moment.Talk(ctx, "cont", nil, nil); err != nil {
 			w.Log.Warnf("%s", err) // the agent will do it
 		}
+		w.vm.SyncClock(ctx, w.VMID, w.Log.Printf)
 	case stopped:
 		w.Log.Printf("resuming guest")
 		w.release(hold.Halt)

@@ -30,7 +30,7 @@ var plain = []struct {
 	verb, names, text string
 	privileges        []string
 }{
-	{"GET", "get-fsinfo get-host-name get-memory-block-info get-memory-blocks get-osinfo get-time get-timezone get-users get-vcpus info network-get-interfaces",
+	{"GET", "get-cpustats get-disks get-diskstats get-fsinfo get-host-name get-load get-memory-block-info get-memory-blocks get-osinfo get-time get-timezone get-users get-vcpus info network-get-interfaces",
 		"Query information from the QEMU guest agent.", []string{audit, anything}},
 	{"POST", "ping", "Check whether the QEMU guest agent responds.", []string{audit, anything}},
 	{"POST", "fsfreeze-status", "Show whether the guest's file systems are frozen.", []string{audit, freezing, anything}},

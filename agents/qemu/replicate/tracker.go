@@ -27,6 +27,7 @@ import (
 type tracker struct {
 	vm      node.Node
 	vmid    uint32
+	freezes bool // the guest's file systems are frozen for a moment, if it has an agent
 	talk    bitmaps.Talk
 	scratch func(volume string) string
 	say     func(format string, args ...any)
@@ -35,9 +36,9 @@ type tracker struct {
 
 // Track returns a running VM as the source of a replication run. scratch returns the directory for
 // the old data of the blocks that the guest overwrites meanwhile.
-func Track(j job.Job, scratch func(volume string) string, say func(format string, args ...any)) replica.Tracker {
+func Track(j job.Job, freezes bool, scratch func(volume string) string, say func(format string, args ...any)) replica.Tracker {
 	vm := node.Of(j)
-	return &tracker{vm: vm, vmid: j.VMID, talk: (&node.Line{Node: vm, VMID: j.VMID}).Command, scratch: scratch, say: say, disks: map[string]*fleece.Disk{}}
+	return &tracker{vm: vm, vmid: j.VMID, freezes: freezes, talk: (&node.Line{Node: vm, VMID: j.VMID}).Command, scratch: scratch, say: say, disks: map[string]*fleece.Disk{}}
 }
 
 // PID returns the process of a running VM.
@@ -120,6 +121,9 @@ func (t *tracker) whilePaused(ctx context.Context, do func() error) error {
 
 // freeze has the guest agent flush and freeze the file systems, if the VM has one.
 func (t *tracker) freeze(ctx context.Context) error {
+	if !t.freezes {
+		return nil
+	}
 	r, _, err := t.vm.Record(t.vmid)
 	if err != nil || !agentchannel.Freezes(r.Config["agent"]) {
 		return err

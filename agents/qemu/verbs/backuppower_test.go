@@ -180,7 +180,7 @@ func (d *memoryDisk) ZeroAt(offset, length int64) error {
 // track returns the VM as a replication run sees it.
 func (v countingVM) track() (job.Job, replica.Tracker) {
 	j, scratch := v.Job(100, nil, nil), v.TempDir()
-	tracker := replicate.Track(j, func(string) string { return scratch }, v.Logf)
+	tracker := replicate.Track(j, true, func(string) string { return scratch }, v.Logf)
 	_, err := tracker.Volumes(v.Context())
 	v.must(err)
 	return j, tracker

@@ -28,6 +28,9 @@ func (d domain) set(ctx context.Context, c *method.Call) (any, error) {
 		if !exists {
 			return fmt.Errorf("storage '%s' does not exist", id)
 		}
+		if asked := c.Values["type"]; asked != "" && asked != s.Type {
+			return fmt.Errorf("storage '%s' is of type '%s', which cannot be changed", id, s.Type)
+		}
 		kind := definitions.Storage.Types[s.Type]
 		if kind == nil {
 			return fmt.Errorf("storage '%s': type '%s' is not supported", id, s.Type)

@@ -57,8 +57,10 @@ func (d domain) definitions() []method.Method {
 		{At: "PUT /storage/{storage}", Tool: "pvesm set <storage>", Text: "Change the configuration of a storage.", Do: d.set, Needs: allocate, Keys: definitions.Storage.Sorted(changeable(), true).With(schema.Keys{
 			"delete": schema.KeysToDelete().Long(4096),
 			"digest": schema.Digest(64),
+			"type":   schema.Choice(kinds...).Help("Type of the storage. It cannot be changed."),
 		})},
-		{At: "DELETE /storage/{storage}", Tool: "pvesm remove <storage>", Text: "Remove a storage from the cluster's configuration. Its volumes are not deleted.", Do: d.remove, Needs: allocate},
+		{At: "DELETE /storage/{storage}", Tool: "pvesm remove <storage>", Text: "Remove a storage from the cluster's configuration. Its volumes are not deleted.", Do: d.remove, Needs: allocate,
+			Keys: schema.Keys{"digest": schema.Digest(64)}},
 	}
 }
 

@@ -86,6 +86,9 @@ func TestStoragesAreDefined(t *testing.T) {
 		{"GET /storage", `[{"content":"`, `[]}`},
 		{"PUT /storage/one disable=1&content=iso", `{"storage":"one","type":"dir"}}`, denied},
 		{"GET /nodes/n1/storage/one/status", `{"active":0,"avail":0,"content":"iso","enabled":0,"shared":1,`, `null,"message":"Permission check failed (/storage/one, Datastore.Audit|Datastore.AllocateSpace)"`},
+		{"PUT /storage/one type=dir&shared=0", `{"storage":"one","type":"dir"}}`, ""},
+		{"PUT /storage/one type=nfs&shared=1", `null,"message":"update storage failed: storage 'one' is of type 'dir'`, ""},
+		{"DELETE /storage/one?digest=outdated", `null,"message":"delete storage failed: detected modified configuration`, ""},
 		{"DELETE /storage/one", `null}`, denied},
 		{"GET /storage/one", `null,"message":"storage 'one' does not exist"`, ""},
 	})

@@ -31,7 +31,7 @@ func (d domain) prunes() []method.Method {
 	const at = " /nodes/{node}/storage/{storage}/prunebackups"
 	keys := tasks.Parameters(pruneTask).With(schema.Keys{"type": schema.Choice("qemu", "lxc").Help("Consider only backups of VMs (qemu) or of containers (lxc).")})
 	return []method.Method{
-		{At: "GET" + at, Text: "Preview pruning: show which backups the retention settings would keep and which they would delete.", OnNode: true, Do: d.foresee, Needs: method.OneOn("/storage/{storage}", seers...), Keys: keys.With(schema.Keys{
+		{At: "GET" + at, Text: "Preview pruning: show which backups the retention settings would keep and which they would delete.", OnNode: true, Do: d.foresee, Authorize: d.mayPrune, Keys: keys.With(schema.Keys{
 			keyWithNext: schema.Bool().Help("Show what pruning would do after one more backup of the guest, made now. This needs vmid and type."),
 		})},
 		{At: "DELETE" + at, Text: "Prune backups: delete those that the retention settings do not keep.", OnNode: true, Authorize: d.mayPrune, Do: d.prune, Keys: keys},

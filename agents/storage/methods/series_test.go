@@ -68,7 +68,7 @@ func TestRightsOnAVMIDDoNotReachTheBackupsOfAFormerGuest(t *testing.T) {
 		{"PUT " + former + " protected=0", `null}`, `null,`},
 		{"DELETE " + former, "", denied},
 		{"GET " + at + "prunebackups?vmid=100&prune-backups=keep-last=1", `[{"ctime":3,"mark":"keep"`, ""},
-		{"GET " + at + "prunebackups?prune-backups=keep-last=2", `[{"ctime":1,"mark":"keep"`, ""},
+		{"GET " + at + "prunebackups?prune-backups=keep-last=2", `[{"ctime":1,"mark":"keep"`, denied},
 	})
 	tree.Must(os.Remove(filepath.Join(tree.Dir, "nodes/n1/qemu-server/100.conf")))
 	s.Want([][3]string{

@@ -182,8 +182,7 @@ func TestRulesAreShownWithWhatIsWrong(t *testing.T) {
 }
 
 func TestCommandsAreThoseOfProxmoxVE(t *testing.T) {
-	const newer = "of Proxmox VE 9.2, which is newer than the recorded commands"
-	clitest.Check(t, New(""), map[string]string{"add: --auto-rebalance is no option of Proxmox VE": newer, "set: --auto-rebalance is no option of Proxmox VE": newer})
+	clitest.Check(t, New(""), map[string]string{"crm-command migrate: --with-conntrack-state is no option of Proxmox VE": "newer than the recorded commands"})
 }
 
 func TestGeneratedTextsAreCurrent(t *testing.T) { clitest.Generated(t, New("")) }

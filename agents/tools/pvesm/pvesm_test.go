@@ -406,6 +406,8 @@ func TestGeneratedTextsAreCurrent(t *testing.T) {
 // of Proxmox VE's, and which of its commands are missing.
 func TestCommandsAreThoseOfProxmoxVE(t *testing.T) {
 	own := map[string]string{
+		"remove: --digest is no option of Proxmox VE": "newer than the recorded commands",
+		"set: --type is no option of Proxmox VE":      "newer than the recorded commands",
 		"add: --serve is no option of Proxmox VE":     "datastores are served",
 		"set: --serve is no option of Proxmox VE":     "datastores are served",
 		"add: --server2 is no option of Proxmox VE":   "of glusterfs",

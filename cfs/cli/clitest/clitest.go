@@ -179,7 +179,7 @@ func compare(c cli.Command, f fact) (lines []string) {
 		lines = append(lines, schematest.Differ(c.Words+": --"+name, o, p)...)
 	}
 	for name := range c.Options {
-		if want[name] == nil && cli.OutputKeys()[name] == nil { // ours show everything in other forms, too
+		if want[name] == nil && cli.OutputKeys()[name] == nil && !schematest.IsLaterKey(name) { // ours show everything in other forms, too
 			say("--%s is no option of Proxmox VE", name)
 		}
 	}

@@ -25,7 +25,7 @@ const (
 const ClusterName = "ceph"
 
 // Flags are the cluster-wide OSD flags that the key flags accepts.
-var Flags = []string{"nobackfill", "nodeep-scrub", "nodown", "noin", "noout", "norebalance", "norecover", "noscrub", "notieragent", "noup", "pause"}
+var Flags = []string{"noautoscale", "nobackfill", "nodeep-scrub", "nodown", "noin", "noout", "norebalance", "norecover", "noscrub", "notieragent", "noup", "pause"}
 
 // The types of cephx keys.
 const (

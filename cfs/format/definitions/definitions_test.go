@@ -11,6 +11,7 @@ import (
 
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/format/schema/schematest"
 	"etcpve/cfs/format/section"
 	lines "etcpve/cfs/format/text"
 	"etcpve/fixtures/golden"
@@ -263,9 +264,7 @@ func TestTypesTakeTheKeysOfTheReference(t *testing.T) {
 				if kind == "node-affinity" {
 					delete(got, "affinity") // of Proxmox VE 9.2, which is newer than the recorded schema
 				}
-				if file.File == "ha/resources.cfg" {
-					delete(got, "auto-rebalance") // likewise
-				}
+				maps.DeleteFunc(got, func(key string, _ section.Option) bool { return schematest.IsLaterKey(key) })
 				if kind == "vzdump" {
 					delete(got, "verify") // a setting of our own
 				}

@@ -30,7 +30,7 @@ var Jobs = &section.Definition{
 		"mode":                      oneOf("snapshot suspend stop").Help("Backup mode: snapshot keeps the guest running, suspend pauses it briefly, and stop shuts it down and restarts it."),
 		"node":                      named("pve-node").Help("Run only on this node."),
 		"notes-template":            needs("storage", text(1024)).Help("Template for the backup's notes. It may use the variables {{cluster}}, {{guestname}}, {{node}} and {{vmid}}."),
-		"notification-mode":         oneOf("auto legacy-sendmail notification-system").Help("Send the report to mailto (legacy-sendmail) or through notifications.cfg (notification-system). With auto, mailto is used if it is set."),
+		"notification-mode":         oneOf("auto legacy-sendmail notification-system none").Help("Send the report to mailto (legacy-sendmail), through notifications.cfg (notification-system), or not at all (none). With auto, mailto is used if it is set."),
 		"outdated-after":            integer(0).Help("Skip backups that were verified as intact within this many days. By default all backups are read."),
 		"pbs-change-detection-mode": oneOf("legacy data metadata").Help("How a container backup to a datastore finds changed files. The mode metadata is faster: it reads only files with a new size or modification time, and misses a change that keeps both."),
 		"performance": properties(schema.Keys{
@@ -86,12 +86,13 @@ var Replication = &section.Definition{
 		"rate":           number(1).Help("Bandwidth limit of the job, in MB/s."),
 		"remove_job":     oneOf("local full").Help("Remove the job: with full its copy is deleted, and with local the copy is kept."),
 		"schedule":       length(0, 128, named("pve-calendar-event")).Help("Schedule of the replication job, as a calendar event. The default is */15, every 15 minutes."),
+		"skip-freeze-fs": boolean().Help("Do not freeze the guest's file systems for a run. The copy is then as after a power failure. The default is 0."),
 		"source":         named("pve-node").OwnedByProduct().Help("Node from which the guest's volumes are replicated."),
 		"target":         named("pve-node").OwnedByProduct().Help("Node to which the guest's volumes are replicated."),
 		"target-storage": named("pve-storage-id").OwnedByProduct().Help("Storage for the copy on the target node. By default, each volume is copied to the storage with the same ID."),
 		"verify-days":    integer(0, 3650).Help("Days after which a run compares the whole copy with the guest's volumes, or 0 for never. The default is 7, and 0 with mode sync."),
 	},
 	Types: kinds(map[string]string{
-		"local": "comment? disable? keep? max-age? mode? rate? remove_job? schedule? source? target! target-storage? verify-days?",
+		"local": "comment? disable? keep? max-age? mode? rate? remove_job? schedule? skip-freeze-fs? source? target! target-storage? verify-days?",
 	}),
 }

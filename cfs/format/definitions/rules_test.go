@@ -66,7 +66,6 @@ var deliberate = map[string]string{
 	"sdn fabrics ":                      "published as the union of protocols",
 	"datacenter next-id lower=":         "an ID that no guest can have helps nobody",
 	"datacenter next-id upper=":         "an ID that no guest can have helps nobody",
-	"ha resources auto-rebalance":       "of Proxmox VE 9.2, which is newer than the recorded schema",
 	"datacenter ha-lease":               "a setting of our own",
 	"datacenter trash-days":             "a setting of our own",
 	"node network-confirm":              "a setting of our own",
@@ -163,7 +162,7 @@ func compareRules(at string, own, want schema.Keys) (lines []string) {
 		}
 	}
 	for key := range own {
-		if want[key] == nil {
+		if want[key] == nil && !schematest.IsLaterKey(key) {
 			lines = append(lines, at+" "+key+": is not published")
 		}
 	}

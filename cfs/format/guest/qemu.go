@@ -117,6 +117,7 @@ var (
 		"freeze-fs-on-backup": s.Same("freeze-fs", ""),
 		"fstrim_cloned_disks": s.Bool().Else(0).Help("Run fstrim in the guest after a disk was moved or the VM was migrated."),
 		"guest-fsfreeze":      s.Same("freeze-fs", ""),
+		"sync-time-on-resume": s.Bool().Else(0).Help("Set the guest's clock after a pause, hibernation, snapshot, rollback, live migration or backup in suspend mode."),
 		"type":                s.Choice("virtio", "isa").Else("virtio").Help("Type of the serial port that connects the guest agent."),
 	}
 	sevKeys = s.Keys{

@@ -61,7 +61,7 @@ var added = map[string]bool{"lxc restart": true, "lxc use": true, "qemu use": tr
 func compareKeys(t *testing.T, path string, ours, facts schema.Keys) {
 	t.Helper()
 	for key := range ours {
-		if facts[key] == nil && !added[path+" "+key] {
+		if facts[key] == nil && !added[path+" "+key] && !schematest.IsLaterKey(key) {
 			t.Errorf("%s: %s is not among the facts", path, key)
 		}
 	}
@@ -71,7 +71,7 @@ func compareKeys(t *testing.T, path string, ours, facts schema.Keys) {
 			t.Errorf("%s: %s is missing", path, key)
 			continue
 		}
-		a := fmt.Sprint(got.Type, got.Format.Name, schematest.WithoutLaterValues(got.Enum), limit(got.Minimum), limit(got.Maximum), limit(got.MaxLength), got.Alias, got.KeyAlias, got.DefaultKey, got.Requires, got.Pattern != "", got.Optional || got.Alias != "")
+		a := fmt.Sprint(got.Type, got.Format.Name, schematest.WithoutLaterValues(got.Enum, want.Enum), limit(got.Minimum), limit(got.Maximum), limit(got.MaxLength), got.Alias, got.KeyAlias, got.DefaultKey, got.Requires, got.Pattern != "", got.Optional || got.Alias != "")
 		b := fmt.Sprint(want.Type, want.Format.Name, want.Enum, limit(want.Minimum), limit(want.Maximum), limit(want.MaxLength), want.Alias, want.KeyAlias, want.DefaultKey, want.Requires, want.Pattern != "", want.Optional || want.Alias != "")
 		if a != b {
 			t.Errorf("%s: %s is %s, want %s", path, key, a, b)

@@ -18,6 +18,9 @@ const (
 	noLicence = "no subscription is needed"
 )
 
+// HAChecksConfig is why skip-config-check has no effect on a guest that HA manages.
+const HAChecksConfig = "HA always checks that the target node knows the guest's settings; set the resource's state to ignored to migrate without HA"
+
 // off are the ways to write "no".
 const off = "0 no off false"
 
@@ -48,6 +51,8 @@ var Options = []Option{
 	{In: "GET /cluster/qemu/cpu-flags|GET /nodes/*/capabilities/qemu/cpu-flags", Key: "accel", Values: "kvm", Reason: "the flags are the same with and without KVM"},
 	{In: "POST /cluster/bulk-action/guest/start", Key: "timeout", Reason: "each guest has its own start timeout"},
 	{In: "POST /cluster/bulk-action/guest/migrate", Key: "online", Values: "1", Reason: "running VMs are always migrated live"},
+	{In: "POST /cluster/ha/resources/*/migrate", Key: "skip-config-check", Values: off, Reason: HAChecksConfig},
+	{In: "POST /cluster/ha/resources/*/migrate", Key: "with-conntrack-state", Values: "1", Reason: "HA always migrates the connections that the firewall tracks"},
 	{In: "POST /cluster/config", Key: "token-coefficient", Reason: "it is kept in corosync.conf, but corosync is not used"},
 	{In: "POST /access/ticket", Key: "new-format", Values: "1", Reason: "there is only one format of second-factor challenges"},
 	{In: "POST /access/domains/*/sync", Key: "full", Values: off, Reason: "use remove-vanished"},

@@ -11,7 +11,7 @@ func containerTypes() []Type {
 	migrations := migrateTypes(layout.LXC, "vzmigrate", "vztunnel", schema.Keys{
 		"target-storage": schema.Named("storage-pair-list").Help("Target storages for the volumes: SOURCE:TARGET pairs, a single storage for all remaining volumes, or 1 to keep the same storage names."),
 	})
-	return forGuests(slices.Concat(containerPowerTypes(), containerCreateTypes(), containerChangeTypes(), snapshotTypes("vz", nil), migrations)...)
+	return forGuests(slices.Concat(containerPowerTypes(), containerCreateTypes(), containerChangeTypes(), snapshotTypes("vz", nil, nil), migrations)...)
 }
 
 func containerPowerTypes() []Type {

@@ -96,16 +96,16 @@ func cloneKeys(kind layout.Kind) schema.Keys {
 	}
 }
 
-// snapshotTypes are the rows about snapshots, for the prefix qm or vz.
-func snapshotTypes(prefix string, own schema.Keys) []Type {
+// snapshotTypes are the rows about snapshots, for the prefix qm or vz, with the keys that only this kind of guest has.
+func snapshotTypes(prefix string, create, rollback schema.Keys) []Type {
 	name := schema.Keys{"snapname": SnapshotName().Must()}
 	return []Type{
 		{Name: prefix + "snapshot", Access: Exclusive, Text: "Create a snapshot.", UndoneBy: prefix + "delsnapshot", Extra: internal(WaitForLock),
-			Keys: name.With(own).With(schema.Keys{"description": schema.Text().Help("A description of the snapshot.")})},
+			Keys: name.With(create).With(schema.Keys{"description": schema.Text().Help("A description of the snapshot.")})},
 		{Name: prefix + "delsnapshot", Access: Exclusive, Text: "Delete a snapshot.", Extra: internal(WaitForLock),
 			Keys: name.With(schema.Keys{"force": schema.Bool().Help("Remove the snapshot from the configuration even if deleting a disk's snapshot fails.")})},
 		{Name: prefix + "rollback", Access: Exclusive, Text: "Roll back to a snapshot.",
-			Keys: name.With(schema.Keys{"start": schema.Bool().Help("Start the guest after the rollback.")})},
+			Keys: name.With(rollback).With(schema.Keys{"start": schema.Bool().Help("Start the guest after the rollback.")})},
 	}
 }
 
@@ -129,6 +129,13 @@ func RemoteMigrateKeys(kind layout.Kind) schema.Keys {
 	})
 }
 
+// SkipConfigCheck is the key of a migration to a node that may not understand the guest's configuration.
+const SkipConfigCheck = "skip-config-check"
+
+func skipConfigCheck() *schema.Property {
+	return schema.Bool().Else(0).Help("Migrate even if the target node runs a release that does not know all settings of the guest.")
+}
+
 // FollowsFile is the key of a migration that only brings a guest to the node to which its file was moved.
 const FollowsFile = "follows-file"
 
@@ -139,7 +146,7 @@ func migrateTypes(kind layout.Kind, send, receive string, own schema.Keys) []Typ
 	remote["targetstorage"] = schema.Named("storage-pair-list").Help("Target storages for the volumes: SOURCE:TARGET pairs, a single storage for all remaining volumes, or 1 to keep the same storage names.")
 	return []Type{
 		{Name: send, Access: Exclusive, Text: "Migrate a guest. Save the request on the node that has the guest.", UndoneBy: receive,
-			Keys:  migrateKeys(kind).With(own).With(schema.Keys{"target": targetNode()}),
+			Keys:  migrateKeys(kind).With(own).With(schema.Keys{"target": targetNode(), SkipConfigCheck: skipConfigCheck()}),
 			Extra: remote, Aliases: map[string]string{"target-storage": "targetstorage"}},
 		{Name: receive, Text: "Receive a migrating guest.", Internal: true, Extra: internal("source", "network", "session", "caller", "storages", "bridges")},
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 func vmTypes() []Type {
-	snapshots := snapshotTypes("qm", schema.Keys{"vmstate": schema.Bool().Help("Also save the memory (RAM) state of a running VM.")})
+	snapshots := snapshotTypes("qm", schema.Keys{"vmstate": schema.Bool().Help("Also save the memory (RAM) state of a running VM.")}, syncTime())
 	migrations := migrateTypes(layout.QEMU, "qmigrate", "qmtunnel", schema.Keys{
 		"with-local-disks":     schema.Bool().Help("Allow live migration of a VM with local disks, by copying the disks."),
 		"targetstorage":        schema.Named("storage-pair-list").Help("Target storages for the volumes: SOURCE:TARGET pairs, a single storage for all remaining volumes, or 1 to keep the same storage names."),
@@ -21,11 +21,18 @@ func vmTypes() []Type {
 	return forGuests(slices.Concat(vmPowerTypes(), vmCreateTypes(), vmChangeTypes(), snapshots, migrations)...)
 }
 
+// SyncTime is the key with which one task overrides the part of the same name in a VM's setting agent.
+const SyncTime = "sync-time-on-resume"
+
+func syncTime() schema.Keys {
+	return schema.Keys{SyncTime: schema.Bool().Help("Set the guest's clock through its agent if the VM resumes. By default, the VM's option agent decides.")}
+}
+
 func vmPowerTypes() []Type {
 	skip := schema.Keys{"skiplock": SkipLock()}
 	keepActive := schema.Bool().Else(0).Help("Accepted for compatibility; volumes do not need to be deactivated.")
 	return []Type{
-		{Name: "qmstart", Text: "Start a VM.", UndoneBy: "qmstop qmshutdown qmsuspend qmrollback qmdestroy", Keys: skip.With(schema.Keys{
+		{Name: "qmstart", Text: "Start a VM.", UndoneBy: "qmstop qmshutdown qmsuspend qmrollback qmdestroy", Keys: skip.With(syncTime()).With(schema.Keys{
 			"timeout":              timeout(),
 			"machine":              schema.Nested(guest.Keys(layout.QEMU)["machine"].Format.Keys).Help("Start the VM with this QEMU machine type instead of the configured one."),
 			"force-cpu":            schema.Text().Help("Override the value of QEMU's -cpu argument."),
@@ -49,7 +56,7 @@ func vmPowerTypes() []Type {
 			"todisk":       schema.Bool().Help("Hibernate the VM: save its state to disk and stop it. The next start resumes from that state."),
 			"statestorage": storageID("The storage for the saved VM state.").Needs("todisk"),
 		})},
-		{Name: "qmresume", Text: "Resume a paused or suspended VM.", UndoneBy: "qmsuspend", Keys: skip.With(schema.Keys{
+		{Name: "qmresume", Text: "Resume a paused or suspended VM.", UndoneBy: "qmsuspend", Keys: skip.With(syncTime()).With(schema.Keys{
 			"nocheck": schema.Bool().Help("Resume the VM even if its configuration file is on another node."),
 		})},
 	}

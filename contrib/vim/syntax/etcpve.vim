@@ -36,11 +36,11 @@ if s:format ==# 'nodes/{node}/qemu-server/{vmid}.conf'
         \\|memory\|meta\|model\|ms-cert\|mtu\|name\|ne2k_isa\|ne2k_pci
         \\|network\|no-debug\|no-key-sharing\|order\|pcie\|pcnet\|period\|phys-bits
         \\|policy\|pre-enrolled-keys\|product\|queues\|rate\|replicate\|reported-model\|rerror
-        \\|ro\|rombar\|romfile\|rtl8139\|scsiblock\|serial\|shared\|size
-        \\|sku\|snapshot\|source\|ssd\|storage\|sub-device-id\|sub-vendor-id\|tag
-        \\|trunks\|type\|usb3\|user\|uuid\|vendor\|vendor-id\|version
-        \\|videostreaming\|viommu\|virtio\|vmid\|vmxnet3\|volume\|vsock-cid\|vsock-port
-        \\|werror\|wwn\|x-vga\)\ze="
+        \\|ro\|rombar\|romfile\|rtime\|rtl8139\|scsiblock\|serial\|shared
+        \\|size\|sku\|snapshot\|source\|ssd\|storage\|sub-device-id\|sub-vendor-id
+        \\|sync-time-on-resume\|tag\|trunks\|type\|uid\|usb3\|user\|uuid
+        \\|vendor\|vendor-id\|version\|videostreaming\|viommu\|virtio\|vmid\|vmxnet3
+        \\|volume\|vsock-cid\|vsock-port\|werror\|wwn\|x-vga\)\ze="
   syntax match etcpveSection "^\[.*\]"
 endif
 
@@ -48,15 +48,16 @@ if s:format ==# 'nodes/{node}/lxc/{vmid}.conf'
   syntax match etcpveUnknown "^[[:alnum:]_.-]\+\ze:"
   syntax match etcpveKey "^\%(arch\|clone-from\|cmode\|console\|cores\|cpulimit\|cpuunits\|debug
         \\|delete\|description\|dev\d\+\|entrypoint\|env\|features\|hookscript\|hostname
-        \\|lock\|lxc\.[[:alnum:]_.-]\+\|memory\|mp\d\+\|nameserver\|net\d\+\|onboot\|ostemplate
-        \\|ostype\|parent\|protection\|restart\|rootfs\|searchdomain\|snaptime\|startup
-        \\|swap\|tags\|template\|timezone\|tty\|unprivileged\|unused\d\+\|use\)\ze:"
-  syntax match etcpveOption "[ \t,;]\@1<=\%(acl\|backup\|bridge\|deny-write\|firewall\|force_rw_sys\|full\|fuse
-        \\|gid\|gw\|gw6\|host-managed\|hwaddr\|idmap\|ip\|ip6
-        \\|keepattrs\|keyctl\|link_down\|mknod\|mode\|mount\|mountoptions\|mp
-        \\|mtu\|name\|nesting\|path\|quota\|rate\|replicate\|ro
-        \\|shared\|size\|storage\|tag\|trunks\|type\|uid\|vmid
-        \\|volume\)\ze="
+        \\|lock\|lxc\.[[:alnum:]_.-]\+\|memory\|meta\|mp\d\+\|nameserver\|net\d\+\|onboot
+        \\|ostemplate\|ostype\|parent\|protection\|restart\|rootfs\|searchdomain\|snaptime
+        \\|startup\|swap\|tags\|template\|timezone\|tty\|unprivileged\|unused\d\+
+        \\|use\)\ze:"
+  syntax match etcpveOption "[ \t,;]\@1<=\%(acl\|backup\|bridge\|ctime\|deny-write\|firewall\|force_rw_sys\|full
+        \\|fuse\|gid\|gw\|gw6\|host-managed\|hwaddr\|idmap\|ip
+        \\|ip6\|keepattrs\|keyctl\|link_down\|mknod\|mode\|mount\|mountoptions
+        \\|mp\|mtu\|name\|nesting\|path\|quota\|rate\|replicate
+        \\|ro\|rtime\|shared\|size\|storage\|tag\|trunks\|type
+        \\|uid\|vmid\|volume\)\ze="
   syntax match etcpveSection "^\[.*\]"
 endif
 
@@ -205,7 +206,7 @@ endif
 if s:format ==# 'replication.cfg'
   syntax match etcpveUnknown "^\s\+[[:alnum:]_.-]\+\ze\%(\s\|$\)"
   syntax match etcpveKey "^\s\+\%(comment\|disable\|keep\|max-age\|mode\|rate\|remove_job\|schedule
-        \\|source\|target\|target-storage\|verify-days\)\ze\%(\s\|$\)"
+        \\|skip-freeze-fs\|source\|target\|target-storage\|verify-days\)\ze\%(\s\|$\)"
   syntax match etcpveUnknown "^[^[:space:]#:]\+:"
   syntax match etcpveSection "^\%(local\):.*"
 endif
@@ -268,8 +269,8 @@ if s:format ==# 'virtual-guest/profiles.cfg'
         \\|freeze-fs\|freeze-fs-on-backup\|fstrim_cloned_disks\|fuse\|guest-fsfreeze\|guest-phys-bits\|hidden\|hostnodes
         \\|hv-vendor-id\|kernel-hashes\|keyctl\|legacy\|level\|max_bytes\|memory\|meta
         \\|mknod\|model\|mount\|nesting\|network\|no-debug\|no-key-sharing\|order
-        \\|period\|phys-bits\|policy\|reported-model\|source\|type\|user\|vendor
-        \\|videostreaming\|viommu\|vsock-cid\|vsock-port\)\ze="
+        \\|period\|phys-bits\|policy\|reported-model\|source\|sync-time-on-resume\|type\|user
+        \\|vendor\|videostreaming\|viommu\|vsock-cid\|vsock-port\)\ze="
   syntax match etcpveUnknown "^[^[:space:]#:]\+:"
   syntax match etcpveSection "^\%(ct\|vm\):.*"
 endif

@@ -18,9 +18,10 @@ import (
 )
 
 func (d domain) addressMethods() []method.Method {
-	may := method.On("/sdn/zones/{zone}/{vnet}", allocate)
+	zone := *pathKeys()["zone"]
+	zone.Optional = true
 	keys := schema.Keys{
-		"zone": pathKeys()["zone"],
+		"zone": &zone,
 		"ip":   schema.Named("ip").Must().Help("The IP address."),
 		"mac":  schema.Named("mac-addr").Help("MAC address of the network device that has the IP address."),
 	}
@@ -28,10 +29,23 @@ func (d domain) addressMethods() []method.Method {
 	vmid.Optional = true
 	const at = " /cluster/sdn/vnets/{vnet}/ips"
 	return []method.Method{
-		{At: "POST" + at, Text: "Reserve an IP address in a VNet.", Needs: may, Keys: keys, Do: d.withAddress(d.reserveAddress)},
-		{At: "PUT" + at, Text: "Change the IP address of a MAC address in a VNet.", Needs: may, Keys: keys.With(schema.Keys{"vmid": &vmid}), Do: d.withAddress(d.changeAddress)},
-		{At: "DELETE" + at, Text: "Release an IP address in a VNet.", Needs: may, Keys: keys, Do: d.withAddress(d.releaseAddress)},
+		{At: "POST" + at, Text: "Reserve an IP address in a VNet.", Authorize: d.mayChangeAddresses, Keys: keys, Do: d.withAddress(d.reserveAddress)},
+		{At: "PUT" + at, Text: "Change the IP address of a MAC address in a VNet.", Authorize: d.mayChangeAddresses, Keys: keys.With(schema.Keys{"vmid": &vmid}), Do: d.withAddress(d.changeAddress)},
+		{At: "DELETE" + at, Text: "Release an IP address in a VNet.", Authorize: d.mayChangeAddresses, Keys: keys, Do: d.withAddress(d.releaseAddress)},
 	}
+}
+
+// mayChangeAddresses checks the privilege on the VNet in the zone that it belongs to. Only those who have
+// it on all zones, or on the zone that they name, learn that there is no such VNet.
+func (d domain) mayChangeAddresses(c *method.Call) error {
+	zone := c.Values["zone"]
+	if v, err := d.findVNet(c.Values["vnet"]); err == nil && zone == "" {
+		zone = v.Zone
+	}
+	if zone == "" {
+		return c.May(method.Need{Path: "/sdn/zones", Privileges: []string{allocate}})
+	}
+	return c.May(method.Need{Path: "/sdn/zones/" + zone + "/" + c.Values["vnet"], Privileges: []string{allocate}})
 }
 
 // An addressCall is a call about an IP address in a subnet of the call's VNet.
@@ -49,7 +63,7 @@ func (d domain) withAddress(do func(context.Context, addressCall) error) func(co
 		if err != nil {
 			return err
 		}
-		if v.Zone != c.Values["zone"] { // the privileges were checked on that zone
+		if zone := c.Values["zone"]; zone != "" && zone != v.Zone { // the privileges were checked on that zone
 			return method.BadParameter(map[string]string{"zone": "the VNet belongs to another zone"})
 		}
 		zones, e1 := ipam.ReadZones(view.Dir(d.Tree))

@@ -35,3 +35,20 @@ func Request(ctx context.Context, socket, command string) error {
 	}
 	return nil
 }
+
+// SyncsTime reports whether a guest's agent setting asks for its clock to be set after it was halted.
+func SyncsTime(agent string) bool {
+	o, err := cmdline.Config{"agent": agent}.Options("agent", "enabled")
+	return err == nil && o.Bool("enabled", false) && o.Bool("sync-time-on-resume", false)
+}
+
+// SetTime sets the guest's clock to the node's. The time is given, because without one the agent reads
+// the hardware clock, which it cannot do on Windows.
+func SetTime(ctx context.Context, socket string) error {
+	c, err := Dial(ctx, socket)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return c.Run(ctx, "guest-set-time", map[string]any{"time": time.Now().UnixNano()}, nil)
+}

@@ -5,15 +5,18 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"time"
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/snapshot"
+	"etcpve/agents/qemu/live/agentchannel"
 	"etcpve/agents/qemu/live/hotplug/apply"
 	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/qemu/live/state"
@@ -22,6 +25,7 @@ import (
 	"etcpve/agents/qemu/prepare/tpm"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/tasks"
 )
 
 // A Driver does the work of one task. Its methods are not called at the same time.
@@ -33,12 +37,18 @@ type Driver struct {
 
 	saving *state.Saving // between Begin and End, with the machine's state
 	paused bool          // between Begin and End, without it
+
+	syncTime string // whether a rollback sets the guest's clock; "" leaves it to the snapshot's setting
 }
 
 // Of returns the snapshots of a task's VM.
 func Of(j job.Job) snapshot.Work {
 	d := &Driver{Node: node.Of(j), VM: j.VMID, Say: j.Log.Printf, Alloc: j.Alloc}
-	return snapshot.Work{Job: j, Live: live{d}, Memory: memory{d}, Behind: d.Behind}
+	return snapshot.Work{Job: j, Live: live{d}, Memory: memory{d}, Behind: d.Behind,
+		AfterCreate: func(ctx context.Context) { d.SyncClock(ctx, d.VM, d.Say) },
+		BeforeRollback: func(c *guest.Config) { // the snapshot may be older than the setting
+			d.syncTime = cmp.Or(j.Text(tasks.SyncTime), strconv.FormatBool(agentchannel.SyncsTime(c.Main.Get("agent"))))
+		}}
 }
 
 type (
@@ -181,15 +191,17 @@ func (d memory) Resume(ctx context.Context, vmid uint32, volume string, on guest
 	if err := d.ResumeFrom(vmid, state.Resumption{Volume: volume, Machine: on.Machine, CPU: on.CPU, HostMTU: on.HostMTU}); err != nil {
 		return err
 	}
-	since, err := d.Node.Begin(ctx, vmid, power.Running)
-	if err != nil {
-		return err
-	}
-	if err := d.AwaitStart(ctx, vmid, since, resumeWait); err != nil {
-		return err
-	}
-	d.LogWarnings(vmid)
-	return nil
+	return d.WithSyncTime(vmid, d.syncTime, func() error {
+		since, err := d.Node.Begin(ctx, vmid, power.Running)
+		if err != nil {
+			return err
+		}
+		if err := d.AwaitStart(ctx, vmid, since, resumeWait); err != nil {
+			return err
+		}
+		d.LogWarnings(vmid)
+		return nil
+	})
 }
 
 // stateOverhead is the room, in bytes, for the state of devices.

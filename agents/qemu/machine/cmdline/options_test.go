@@ -63,6 +63,7 @@ var examples = map[string][]string{
 var actsElsewhere = map[string]string{
 	"agent.freeze-fs":           "agents/qemu/live/agentchannel/freeze.go",
 	"agent.fstrim_cloned_disks": "agents/qemu/live/agentchannel/requests.go",
+	"agent.sync-time-on-resume": "agents/qemu/live/agentchannel/requests.go",
 	"cpu.reported-model":        "agents/qemu/machine/cpumodel/cpumodel.go", // of a custom model
 	"tpmstate0.format":          "agents/storage/drive.go",
 	"cicustom":                  "agents/qemu/prepare/cloudinit/cloudinit.go",

@@ -21,6 +21,7 @@ import (
 	"etcpve/agents/qemu/live/state"
 	"etcpve/agents/qemu/node"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/treefile"
 )
@@ -36,7 +37,8 @@ func Of(j job.Job) Work { return Work{j, node.Of(j)} }
 
 // Become makes a VM be as wanted, though it is locked if the task is to skip that.
 func (j Work) Become(ctx context.Context, s power.State, limit time.Duration, wanted string) error {
-	return j.skippingLock(limit, func() error { return j.VM.Become(ctx, j.VMID, s, limit, wanted) })
+	become := func() error { return j.VM.Become(ctx, j.VMID, s, limit, wanted) }
+	return j.skippingLock(limit, func() error { return j.VM.WithSyncTime(j.VMID, j.Text(tasks.SyncTime), become) })
 }
 
 // skippingLock lets the agent ignore the VM's lock during do, if the task has skiplock.

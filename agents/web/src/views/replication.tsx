@@ -47,7 +47,7 @@ function JobFields({ values, before, set, vmid }: Editor & { vmid?: number }) {
 				<NextRuns {...values} />
 			</div>
 			{!isSync && <Setting name="keep" label={t("olderStates")} />}
-			<Settings names="target-storage max-age verify-days rate comment disable" />
+			<Settings names="target-storage max-age verify-days skip-freeze-fs rate comment disable" />
 		</Part>
 	);
 }

@@ -53,7 +53,9 @@ func (n *Keys) UnmarshalJSON(text []byte) error {
 // Differ compares what two properties accept, and says at what place they do not
 // agree, a line each.
 func Differ(at string, own, want *schema.Property) (lines []string) {
-	if a, b := accepts(own), accepts(want); a != b {
+	recorded := *own
+	recorded.Enum = WithoutLaterValues(own.Enum, want.Enum)
+	if a, b := accepts(&recorded), accepts(want); a != b {
 		lines = append(lines, fmt.Sprintf("%s accepts %s; want %s", at, a, b))
 	}
 	for _, key := range slices.Sorted(maps.Keys(want.Format.Keys)) {
@@ -65,7 +67,7 @@ func Differ(at string, own, want *schema.Property) (lines []string) {
 	}
 	for key := range own.Format.Keys {
 		isDownloadChecksum := key == "checksum" && want.Format.Keys["import-from"] != nil // Proxmox VE imports from no URL
-		if want.Format.Keys != nil && want.Format.Keys[key] == nil && !isDownloadChecksum {
+		if want.Format.Keys != nil && want.Format.Keys[key] == nil && !isDownloadChecksum && !IsLaterKey(key) {
 			lines = append(lines, at+" "+key+"= is unknown to Proxmox VE")
 		}
 	}
@@ -92,7 +94,7 @@ func accepts(p *schema.Property) string {
 		}
 	}
 	if p.Enum != nil {
-		words = append(words, fmt.Sprintf("%q", slices.Sorted(slices.Values(WithoutLaterValues(p.Enum)))))
+		words = append(words, fmt.Sprintf("%q", slices.Sorted(slices.Values(p.Enum))))
 	}
 	if p.Pattern != "" {
 		words = append(words, "pattern")
@@ -118,13 +120,4 @@ func number(n any) string {
 		return strconv.FormatFloat(f, 'f', -1, 64)
 	}
 	return fmt.Sprint(n)
-}
-
-// laterValues are the CPU models that Proxmox VE 9.2 has added since its schemas were recorded.
-var laterValues = strings.Fields(`ClearwaterForest-v2 ClearwaterForest-v3 cortex-a78ae DiamondRapids GraniteRapids-v4 GraniteRapids-v5
-	SapphireRapids-v5 SapphireRapids-v6 SierraForest-v4 SierraForest-v5`)
-
-// WithoutLaterValues returns those of some allowed values that the recorded schemas can know.
-func WithoutLaterValues(values []string) []string {
-	return slices.DeleteFunc(slices.Clone(values), func(value string) bool { return slices.Contains(laterValues, value) })
 }
