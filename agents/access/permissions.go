@@ -130,7 +130,7 @@ func (r Rules) ownPrivileges(c Caller, path string) Grant {
 		return own
 	}
 	last := Rules{Config: r.limit}
-	pools := slices.DeleteFunc(slices.Clone(r.deletedPools["/"+strings.Trim(path, "/")]), func(pool string) bool {
+	pools := slices.DeleteFunc(r.deletedPoolsOf("/"+strings.Trim(path, "/")), func(pool string) bool {
 		n := last.Node("/pool/"+pool, false)
 		return n == nil || len(last.level(n, c, true)) == 0
 	})
@@ -141,6 +141,14 @@ func (r Rules) ownPrivileges(c Caller, path string) Grant {
 	allowed := last.privileges(roles)
 	maps.DeleteFunc(own, func(privilege string, _ bool) bool { _, ok := allowed[privilege]; return !ok })
 	return own
+}
+
+// deletedPoolsOf returns the deleted pools that had what a normalized path names.
+func (r Rules) deletedPoolsOf(path string) (pools []string) {
+	for _, member := range append(user.NetworksCovering(path), path) {
+		pools = append(pools, r.deletedPools[member]...)
+	}
+	return pools
 }
 
 func (r Rules) privileges(roles Grant) Grant {
@@ -162,8 +170,8 @@ func (r Rules) isAdministrator(c Caller) bool {
 	return owner(c) == Root && t != nil && !t.Privsep
 }
 
-// pooled returns the roles of a caller on a path, with those that a guest or a
-// storage has from its pools. NoAccess wins, wherever it comes from.
+// pooled returns the roles of a caller on a path, with those that a guest, storage
+// or network has from its pools. NoAccess wins, wherever it comes from.
 func (r Rules) pooled(c Caller, path string, pools []string) Grant {
 	roles := r.Roles(c, path)
 	if _, none := roles[noAccess]; none {
@@ -180,7 +188,7 @@ func (r Rules) pooled(c Caller, path string, pools []string) Grant {
 	return roles
 }
 
-// poolsOf returns the pools of the guest or storage that a path names.
+// poolsOf returns the pools of the guest, storage, VNet or VLAN that a path names.
 func (r Rules) poolsOf(path string) (pools []string) {
 	kind, id, _ := strings.Cut(strings.Trim(path, "/"), "/")
 	switch kind {
@@ -191,6 +199,13 @@ func (r Rules) poolsOf(path string) (pools []string) {
 	case "storage":
 		for name, p := range r.Pools {
 			if p.Storages[id] {
+				pools = append(pools, name)
+			}
+		}
+	case "sdn":
+		members := user.NetworksCovering("/sdn/" + id)
+		for name, p := range r.Pools {
+			if slices.ContainsFunc(members, func(member string) bool { return p.Networks[member] }) {
 				pools = append(pools, name)
 			}
 		}
@@ -225,6 +240,9 @@ func (r Rules) Effective(c Caller) map[string]Grant {
 		}
 		for storage := range p.Storages {
 			look("/storage/" + storage)
+		}
+		for _, n := range p.VNets() {
+			look(n.Path())
 		}
 	}
 	for path, privileges := range all {

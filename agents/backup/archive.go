@@ -13,18 +13,19 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/seekable"
 	"etcpve/agents/storage/series"
+	"etcpve/cfs/format/contenttype"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/render"
 	"etcpve/cfs/layout/treefile"
+
+	"golang.org/x/sys/unix"
 )
 
 // unfinished ends the names of archives that are being written. No list shows them.
@@ -67,7 +68,7 @@ func (b Backups) chooseFleecing(ctx context.Context, o *options) error {
 	}
 	s, _, err := b.Catalog.Activate(ctx, o.fleecing)
 	if err == nil {
-		err = s.Keeps(storage.Images)
+		err = s.Keeps(contenttype.VMVolume)
 	}
 	if err != nil {
 		return fmt.Errorf("fleecing: %w", err)

@@ -17,6 +17,7 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/backupcron"
+	"etcpve/cfs/format/contenttype"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/treefile"
@@ -148,7 +149,7 @@ func (b Backups) checkJob(cluster Cluster, job map[string]string) error {
 			return fmt.Errorf("script '%s' is not the absolute path of an executable file", o.script)
 		}
 	}
-	return errors.Join(b.checkStorage(o.storage, storage.Backup, o.script != ""), b.checkStorage(o.fleecing, storage.Images, o.script != ""))
+	return errors.Join(b.checkStorage(o.storage, storage.Backup, o.script != ""), b.checkStorage(o.fleecing, contenttype.VMVolume, o.script != ""))
 }
 
 // checkStorage refuses a storage that a job cannot use. With a hook script, it may be disabled:

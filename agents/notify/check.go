@@ -3,17 +3,10 @@ package notify
 import (
 	"encoding/base64"
 	"errors"
-	"fmt"
-	"slices"
-	"strings"
-	"time"
 
 	"etcpve/agents/kit/method"
-	"etcpve/agents/kit/notification"
-	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/matcher"
 )
-
-var severities = []string{"info", "notice", "warning", "error", "unknown"}
 
 // checkParameters refuses values that would otherwise fail only when a notification is due.
 func checkParameters(c *method.Call) error {
@@ -31,18 +24,10 @@ func checkParameters(c *method.Call) error {
 	return nil
 }
 
-func checkValue(key, value string) (err error) {
+func checkValue(key, value string) error {
 	switch key {
-	case "match-field":
-		_, err = field(value, notification.Event{})
-	case "match-calendar":
-		_, err = during(value, time.Time{})
-	case "match-severity":
-		for _, severity := range schema.SplitList(value) {
-			if !slices.Contains(severities, severity) {
-				return fmt.Errorf("unknown severity '%s': expected one of %s", severity, strings.Join(severities, ", "))
-			}
-		}
+	case "match-calendar", "match-field", "match-severity":
+		return matcher.CheckSimple(key, value)
 	case "header", "secret":
 		if name, _, err := pair(value); err != nil || name == "" {
 			return errors.New("expected name=NAME,value=BASE64")
@@ -52,5 +37,5 @@ func checkValue(key, value string) (err error) {
 			return errors.New("expected base64-encoded text")
 		}
 	}
-	return err
+	return nil
 }

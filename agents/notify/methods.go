@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/notification"
 	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/format/matcher"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 )
@@ -63,6 +64,11 @@ func (s Service) kind(kind string) []method.Method {
 	case "gotify", "webhook":
 		list = method.On(where, "Mapping.Audit")
 	}
+	show, showKeys := k.Show, schema.Keys(nil)
+	if kind == "matcher" {
+		show = showMatcher(k)
+		showKeys = schema.Keys{"migrate-to-expression": schema.Bool().Else(0).Help("Show the matcher's conditions as an expression. The file is not changed.")}
+	}
 	hidden := definitions.NotificationSecrets.Types[kind]
 	keys := func(update bool) schema.Keys {
 		keys := k.Keys(update).Without("origin")
@@ -87,16 +93,47 @@ func (s Service) kind(kind string) []method.Method {
 	return []method.Method{
 		{At: "GET" + at, Text: "List the " + k.Noun + "s.", Do: method.Completed(k.List(nil), s.complete), Needs: list, Below: "name", Columns: "name comment disable"},
 		{At: "POST" + at, Text: "Add a " + k.Noun + ".", Do: method.Silent(s.keep(k, k.Add)), Needs: change, Keys: k.Named(keys(false))},
-		{At: "GET" + at + "/{name}", Text: "Show a " + k.Noun + ".", Do: method.Completed(k.Show, s.complete), Needs: see},
+		{At: "GET" + at + "/{name}", Text: "Show a " + k.Noun + ".", Do: method.Completed(show, s.complete), Needs: see, Keys: showKeys},
 		{At: "PUT" + at + "/{name}", Text: "Change a " + k.Noun + ".", Do: method.Silent(s.keep(k, k.Set)), Needs: change, Keys: keys(true)},
 		{At: "DELETE" + at + "/{name}", Text: "Remove a " + k.Noun + ".", Do: method.Silent(s.drop(k)), Needs: modify},
 	}
 }
 
+// showMatcher is k.Show, which on request turns the conditions into an expression.
+func showMatcher(k collection.Collection) func(context.Context, *method.Call) (any, error) {
+	return func(_ context.Context, c *method.Call) (any, error) {
+		r, err := k.Find(c.Values["name"])
+		if err != nil {
+			return nil, err
+		}
+		if !c.Bool("migrate-to-expression") {
+			return r, nil
+		}
+		values := map[string][]string{}
+		for _, key := range matcher.SimpleKeys {
+			if list, isRepeated := r[key].([]string); isRepeated {
+				values[key] = list
+			} else if r[key] != nil {
+				values[key] = []string{fmt.Sprint(r[key])}
+			}
+			delete(r, key)
+		}
+		if r[matcher.Key] != nil {
+			return r, nil
+		}
+		x, err := matcher.Of(values)
+		if err != nil {
+			return nil, err
+		}
+		r[matcher.Key] = x.String()
+		return r, nil
+	}
+}
+
 // knownTargets refuses a matcher that names a target which does not exist.
-func (s Service) knownTargets(matcher section.Section) error {
+func (s Service) knownTargets(m section.Section) error {
 	targets, _, err := s.config()
-	for _, id := range matcher.All("target") {
+	for _, id := range m.All("target") {
 		if err == nil && !slices.ContainsFunc(targets, func(t target) bool { return t.id == id }) {
 			return method.BadParameter(map[string]string{"target": fmt.Sprintf("endpoint '%s' does not exist", id)})
 		}
@@ -168,6 +205,13 @@ func (s Service) keep(k collection.Collection, do func(context.Context, *method.
 			} else {
 				shown.Values["delete"] += " " + key
 			}
+		}
+		if written := c.Values[matcher.Key]; written != "" { // the file has it in one line
+			x, err := matcher.Parse(written)
+			if err != nil {
+				return method.BadParameter(map[string]string{matcher.Key: err.Error()})
+			}
+			shown.Values[matcher.Key] = x.String()
 		}
 		if isBuiltin(id) {
 			shown.Values["origin"] = "modified-builtin"

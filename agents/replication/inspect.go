@@ -157,7 +157,7 @@ func (k *keeper) checkContent(volume string) error {
 	if err != nil {
 		return err
 	}
-	return at.Config.Keeps(job.Content(k.guest.Kind))
+	return at.Config.Keeps(job.DiskContent(k.guest.Kind))
 }
 
 // checkCopy is the check of all ways in which a copy becomes live. force accepts a damaged copy, but

@@ -176,7 +176,7 @@ func (s *session) claim(ctx context.Context, key, volume string) error {
 func (s *session) storageFor(ctx context.Context, o protocol.Offer) (*storage.Config, storage.Plugin, error) {
 	config, plugin, err := s.guest.Catalog.Activate(ctx, o.Storage)
 	if err == nil {
-		err = config.Keeps(job.Content(s.guest.Kind))
+		err = config.Keeps(job.DiskContent(s.guest.Kind))
 	}
 	if err == nil && config.Shared() && s.source != replica.Remote {
 		err = fmt.Errorf("storage '%s' is shared, and so cannot hold a node's own copy", o.Storage)

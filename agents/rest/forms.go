@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"etcpve/agents/kit/method"
-	"etcpve/agents/storage"
+	"etcpve/cfs/format/contenttype"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/noeffect"
@@ -114,7 +114,7 @@ func storageContents() map[string]storageContent {
 	contents := map[string]storageContent{}
 	for name, t := range definitions.Storage.Types {
 		allowed := slices.DeleteFunc(slices.Clone(t.Words["content"]), func(word string) bool { return word == "none" })
-		contents[name] = storageContent{Allowed: allowed, Default: (&storage.Config{Type: name}).Content()}
+		contents[name] = storageContent{Allowed: allowed, Default: contenttype.Default(name)}
 	}
 	return contents
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"etcpve/cfs/format/lazyregexp"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/treefile"
 )
 
@@ -124,11 +125,11 @@ func (c Catalog) Alloc(ctx context.Context, id string, r Request) (made ID, err 
 	if err != nil {
 		return ID{}, err
 	}
-	content := Images
-	if r.Format == "subvol" {
-		content = Rootdir
+	owner, _, err := view.Dir(c.Tree).Locate(r.VMID)
+	if err != nil {
+		return ID{}, err
 	}
-	if err := s.Keeps(content); err != nil {
+	if err := s.Keeps(s.Content().TypeOfNew(owner.Kind, r.Format, r.Name)); err != nil {
 		return ID{}, err
 	}
 	r.Chosen, r.Bytes = c.release(s, p, r.Chosen), s.Fit(r.Format, r.Bytes)
@@ -204,7 +205,7 @@ func (c Catalog) List(ctx context.Context, id, content string, vmid uint32) (all
 	if err != nil {
 		return nil, err
 	}
-	wanted := s.Content()
+	wanted := s.Content().General()
 	switch {
 	case content != "":
 		if err := s.Keeps(content); err != nil {

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"etcpve/agents/storage/mounts"
+	"etcpve/cfs/format/contenttype"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/property"
 	"etcpve/cfs/format/schema"
@@ -116,29 +117,17 @@ func (c *Config) Fit(format string, bytes int64) int64 {
 	return bytes
 }
 
-// defaultContent is what types keep that do not say; all others keep images.
-var defaultContent = map[string]string{
-	"datastore": Backup, "pbs": Backup, "s3": Backup, "esxi": Import, "cephfs": Backup,
-	"dir": "images,rootdir", "btrfs": "images,rootdir", "lvmthin": "images,rootdir", "zfspool": "images,rootdir",
-}
-
-// Content returns the content types the storage may keep, sorted.
-func (c *Config) Content() []string {
-	list, given := c.Values["content"]
-	if !given {
-		if list, given = defaultContent[c.Type]; !given {
-			list = Images
-		}
+// Content returns the content types that the storage is meant for.
+func (c *Config) Content() contenttype.List {
+	if value, given := c.Values["content"]; given {
+		return contenttype.Parse(value)
 	}
-	content := schema.SplitList(list)
-	content = slices.DeleteFunc(content, func(s string) bool { return s == "none" })
-	slices.Sort(content)
-	return slices.Compact(content)
+	return contenttype.Default(c.Type)
 }
 
 // Keeps refuses a content type the storage is not meant for.
 func (c *Config) Keeps(content string) error {
-	if slices.Contains(c.Content(), content) || content == Images && slices.Contains(c.Content(), Rootdir) {
+	if c.Content().Accepts(content) {
 		return nil
 	}
 	return fmt.Errorf("storage '%s' does not support content-type '%s'", c.ID, content)

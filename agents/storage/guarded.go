@@ -53,7 +53,7 @@ func (c Catalog) askingTheAgent(g hang.Guarded) hang.Guarded {
 func (c Catalog) probeDirectories(ctx context.Context, s *Config) error {
 	table := mounts.Read()
 	err := table.Probe(ctx, s.Path(), c.Tree)
-	if content := s.Content(); slices.Contains(content, Images) || slices.Contains(content, Rootdir) {
+	if s.Content().HasGuests() {
 		images, _ := s.Subdir(Images)        // the storage has a path
 		_ = table.Probe(ctx, images, c.Tree) // it need not exist
 	}
@@ -120,7 +120,7 @@ func inspectPath[T any](ctx context.Context, c Catalog, path string, read func(c
 
 // hungDirectories returns an error for each directory of an active storage that is on another file system which hangs.
 func (c Catalog) hungDirectories(ctx context.Context, s *Config) (hung []string) {
-	for _, content := range s.Content() {
+	for _, content := range s.Content().General() {
 		dir, err := s.Subdir(content)
 		if err != nil {
 			continue

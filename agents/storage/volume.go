@@ -6,18 +6,19 @@ import (
 	"strconv"
 	"strings"
 
+	"etcpve/cfs/format/contenttype"
 	"etcpve/cfs/format/lazyregexp"
 )
 
-// The content types of volumes.
+// The content types of volumes, as their names and listings give them.
 const (
-	Images   = "images"
-	Rootdir  = "rootdir"
-	ISO      = "iso"
-	Vztmpl   = "vztmpl"
-	Backup   = "backup"
-	Snippets = "snippets"
-	Import   = "import"
+	Images   = contenttype.Images
+	Rootdir  = contenttype.Rootdir
+	ISO      = contenttype.ISO
+	Vztmpl   = contenttype.Vztmpl
+	Backup   = contenttype.Backup
+	Snippets = contenttype.Snippets
+	Import   = contenttype.Import
 )
 
 // ContentTypes are all content types, in the order tools list them.

@@ -66,6 +66,7 @@ func (v *visitor) offersContent() {
 	v.must(err)
 	for _, name := range types {
 		want := slices.DeleteFunc(slices.Clone(definitions.Storage.Types[name].Words["content"]), func(word string) bool { return word == "none" })
+		slices.Sort(want)
 		v.set("type", name)
 		v.until(`all('[name^="content:"]').map((tick) => tick.name.slice(8)).sort().join() === %q`, strings.Join(want, ","))
 	}

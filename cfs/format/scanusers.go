@@ -27,7 +27,7 @@ var aclPaths = []struct {
 
 func (s *scanner) users() {
 	for _, r := range user.ParseDocument(s.content).Records() {
-		fields := append(s.line(r.Line, r.Kind).fields(":")[1:], make([]span, 4)...) // missing fields are empty
+		fields := append(s.line(r.Line, r.Kind).fields(":")[1:], make([]span, 5)...) // missing fields are empty
 		name := fields[0]
 		s.at.Owner = name.text
 		switch r.Kind {
@@ -54,6 +54,7 @@ func (s *scanner) users() {
 			}
 			s.members(Guest, fields[2])
 			s.members(Storage, fields[3])
+			s.networks(fields[4])
 		case "acl":
 			s.acl(fields[1], fields[2], fields[3])
 		}
@@ -65,6 +66,16 @@ func (s *scanner) members(kind Kind, list span) {
 	items := list.items()
 	for _, item := range items {
 		s.refer(kind, item, Remove, Optional, fromList(items, item, removal{from: item.start, to: item.end()}))
+	}
+}
+
+// networks notes the VNets among the members of a pool. The apply of the SDN removes those of a deleted VNet.
+func (s *scanner) networks(list span) {
+	for _, item := range list.items() {
+		if n, ok := user.ParseNetwork(item.text); ok {
+			at := len("vnet/" + n.Zone + "/")
+			s.refer(VNet, item.slice(at, at+len(n.VNet)), Warn, Optional, removal{})
+		}
 	}
 }
 

@@ -3,10 +3,13 @@ package format
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/text"
+	"etcpve/cfs/format/tokenpolicy"
+	"etcpve/cfs/format/user"
 )
 
 // A Tree is a read-only configuration tree, such as a view. A missing file has the text "".
@@ -33,13 +36,16 @@ func sdnFile(f *File) *File {
 }
 
 // In lets the checker read the tree into which the file is saved, so that it also refuses a
-// value that is out of range for the type of an object in another file. It returns c.
+// value that another file, or the file's present version, rules out. It returns c.
 func (c *Checker) In(t Tree) *Checker {
 	if r, ok := c.reader.(*sdnReader); ok && r.file == sdn.VNetsFile {
 		r.zones, _ = t.Text(sdn.ZonesFile) // without it, the problem shows in the status
 	}
 	if r, ok := c.reader.(*cephReader); ok {
 		r.before, _ = t.Text(c.path) // without it, the agent reports the change
+	}
+	if r, ok := c.reader.(*user.Reader); ok {
+		r.CheckToken, _ = tokenpolicy.ForSave(t, time.Now) // a file that cannot be read must not keep root from revoking access
 	}
 	return c
 }

@@ -70,8 +70,8 @@ var table = []*File{
 
 	{
 		Pattern: user.File, Defines: []Kind{User, Token, Group, Role, Pool},
-		Refers: []Kind{User, Token, Group, Role, Pool, Realm, Guest, Storage, Node, PCIMapping, USBMapping, DirectoryMapping},
-		reader: func(path string) reader { return user.NewReader(path) }, scan: (*scanner).users,
+		Refers: []Kind{User, Token, Group, Role, Pool, Realm, Guest, Storage, VNet, Node, PCIMapping, USBMapping, DirectoryMapping},
+		reader: func(path string) reader { return user.NewReader(path) }, scan: (*scanner).users, Group: tokenRules,
 	},
 	{Pattern: user.ShadowFile, Refers: []Kind{User}, reader: newShadowReader, scan: (*scanner).passwords},
 	{Pattern: user.TokenFile, Refers: []Kind{Token}, scan: (*scanner).tokenSecrets},

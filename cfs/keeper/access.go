@@ -13,7 +13,7 @@ import (
 	"etcpve/cfs/tree"
 )
 
-// prepareAccessFile prepares a save of user.cfg, domains.cfg or storage.cfg. Removing the file deletes nothing
+// prepareAccessFile prepares a save of a file that defines objects of user.cfg. Removing the file deletes nothing
 // yet: if it is written again at once, that is compared with what it was.
 func (k *Keeper) prepareAccessFile(s save) (finish func() error, err error) {
 	copyPath := kept.Removed.Path(s.path)
@@ -57,7 +57,7 @@ func (k *Keeper) prepareAccess(s save) (finish func() error, err error) {
 		return nothing, nil
 	}
 	c := k.newAccessChange(s)
-	if s.path == kept.StorageFile && !c.concernsNamedStorage() {
+	if s.definesResources() && !c.concernsNamedResource() {
 		return nothing, nil
 	}
 	err = k.editRecords(c.record)
@@ -137,7 +137,7 @@ func isNeeded(r *kept.Record) bool {
 	return hasUsers || len(r.Entries) > 0 || slices.ContainsFunc(r.Secrets, func(s kept.Secret) bool { return !s.Moved })
 }
 
-// An accessChange is one save of user.cfg, domains.cfg or storage.cfg.
+// An accessChange is one save of user.cfg, domains.cfg, storage.cfg or the applied SDN configuration.
 type accessChange struct {
 	save
 	k   *Keeper
@@ -171,7 +171,7 @@ func (k *Keeper) newAccessChange(s save) *accessChange {
 			c.naming[o] = append(c.naming[o], e)
 		}
 	}
-	if s.path == kept.StorageFile { // an old version of user.cfg may bring back what was revoked before
+	if s.definesResources() { // an old version of user.cfg may bring back what was revoked before
 		for _, o := range added(c.is, c.was) {
 			c.naming[o] = slices.Compact(slices.Sorted(slices.Values(append(c.naming[o], k.pastEntries(o)...))))
 		}
@@ -190,9 +190,11 @@ func added(from, to map[kept.Object]kept.Definition) (all []kept.Object) {
 	return all
 }
 
-// concernsNamedStorage reports whether a save of storage.cfg deletes a storage that user.cfg names
-// or has named, or adds one that has a record. Other saves of that file leave the records alone.
-func (c *accessChange) concernsNamedStorage() bool {
+func (s save) definesResources() bool { return s.path == kept.StorageFile || s.path == kept.VNetFile }
+
+// concernsNamedResource reports whether a save deletes a storage or VNet that user.cfg names or
+// has named, or defines one that has a record. Other saves of those files leave the records alone.
+func (c *accessChange) concernsNamedResource() bool {
 	if slices.ContainsFunc(added(c.is, c.was), func(o kept.Object) bool { return len(c.naming[o]) > 0 }) {
 		return true
 	}
@@ -201,7 +203,7 @@ func (c *accessChange) concernsNamedStorage() bool {
 		return false // nobody has any right while the records are unreadable
 	}
 	open := r.Open()
-	return slices.ContainsFunc(added(c.was, c.is), func(o kept.Object) bool { return open[o] != nil })
+	return slices.ContainsFunc(added(nil, c.is), func(o kept.Object) bool { return open[o] != nil })
 }
 
 // record makes the changes to the records that must precede the save.
@@ -250,11 +252,11 @@ func (c *accessChange) recordReturningEntries(r *kept.Records) {
 		return
 	}
 	for _, one := range r.List {
-		if t := one.Object.Type(); one.Replaced == 0 && t != kept.Storage || t == kept.Realm {
+		if t := one.Object.Type(); one.Replaced == 0 && !t.IsResource() || t == kept.Realm {
 			continue
 		}
 		returning := slices.DeleteFunc(slices.Clone(c.naming[one.Object]), func(e kept.Entry) bool { return c.entriesBefore[e] != 0 })
-		if one.Object.Type() == kept.Storage { // whose versions are those of storage.cfg
+		if one.Object.Type().IsResource() { // whose versions are those of another file
 			wasLeft := func(e kept.Entry) bool { return slices.Contains(one.Entries, e) }
 			c.outdated[one.Object] = c.outdated[one.Object] || slices.ContainsFunc(returning, wasLeft) && c.history.isOldVersion()
 		} else if len(returning) > 0 && one.LastVersion() != "" && c.history.isVersionWith(one) {
@@ -288,7 +290,9 @@ func (c *accessChange) recordArrival(r *kept.Records, o kept.Object, old *kept.R
 		return
 	}
 	sameLine := old.Line == kept.Digest(c.is[o].Text)
-	if !c.appends && old.Version != "" && (o.File() != user.File && sameLine || c.history.isVersionWith(old)) {
+	// Unrelated VNets often have the same settings, so only the rollback of a transaction brings one back by them.
+	isKnownByText := o.File() != user.File && (o.Type() != kept.VNet || c.k.isStaged)
+	if !c.appends && old.Version != "" && (isKnownByText && sameLine || c.history.isVersionWith(old)) {
 		c.undone[o], c.restored = true, append(c.restored, old.Secrets...)
 		for i := range old.Secrets {
 			old.Secrets[i].Moved = false // should the save fail, they are left over again
@@ -397,9 +401,11 @@ func (c *accessChange) settle(r *kept.Records) {
 			}
 			one.Secrets = nil
 			c.confirmRewritten(one)
-		case one.Object.Type() == kept.Storage && c.path == user.File: // entries may be written before their storage
+		case one.Object.Type().IsResource() && c.path == user.File:
 			c.confirmRewritten(one)
 		case exists && !existed: // the deletion was undone
+			return true
+		case exists && one.Object.Type() == kept.VNet: // the save that was to delete it has failed
 			return true
 		case existed && !exists && one.Version == version:
 			for i := range one.Secrets {

@@ -10,9 +10,13 @@ import (
 	"strconv"
 
 	"etcpve/agents/guest/guestkit"
+	"etcpve/agents/kit/lock"
 	"etcpve/cfs/format/kept"
+	"etcpve/cfs/format/members"
+	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/user"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/treefile"
 )
 
@@ -30,9 +34,17 @@ func (a Accounts) AddPool(ctx context.Context, name string, s Settings) error {
 	})
 }
 
-// ModifyPool changes a pool: its comment, and guests and storages that join or
+// ModifyPool changes a pool: its comment, and guests, storages and networks that join or
 // leave it. A guest leaves another pool only if it may be moved.
 func (a Accounts) ModifyPool(ctx context.Context, name string, s Settings) error {
+	if s["network"] == "" {
+		return a.modifyPool(ctx, name, s)
+	}
+	// An apply must not delete a VNet between its check and the save.
+	return lock.With(ctx, a.Tree, sdn.ClusterLock, func(ctx context.Context) error { return a.modifyPool(ctx, name, s) })
+}
+
+func (a Accounts) modifyPool(ctx context.Context, name string, s Settings) error {
 	records, err := a.records()
 	if err != nil {
 		return err
@@ -59,24 +71,66 @@ func (a Accounts) ModifyPool(ctx context.Context, name string, s Settings) error
 				return err
 			}
 		}
-		for _, storage := range s.list("storage") {
-			switch {
-			case leave && !p.Storages[storage]:
-				return fmt.Errorf("storage '%s' is not a pool member", storage)
-			case leave:
-				delete(p.Storages, storage)
-			case p.Storages[storage]:
-				return fmt.Errorf("storage '%s' is already a pool member", storage)
-			default:
-				p.Storages[storage] = true
+		if !leave {
+			if err := a.checkNetworks(s.list("network")); err != nil {
+				return err
 			}
 		}
-		return nil
+		if err := changeMembers(p.Storages, "storage", s.list("storage"), leave); err != nil {
+			return err
+		}
+		return changeMembers(p.Networks, "network", s.list("network"), leave)
 	})
 	if err != nil {
 		return err
 	}
 	return a.confirm(ctx, asked)
+}
+
+// changeMembers adds storages or networks to those of a pool, or removes them.
+func changeMembers(has map[string]bool, noun string, names []string, leave bool) error {
+	for _, name := range names {
+		switch {
+		case leave && !has[name]:
+			return fmt.Errorf("%s '%s' is not a pool member", noun, name)
+		case leave:
+			delete(has, name)
+		case has[name]:
+			return fmt.Errorf("%s '%s' is already a pool member", noun, name)
+		default:
+			has[name] = true
+		}
+	}
+	return nil
+}
+
+// checkNetworks refuses new members of a pool that the applied SDN configuration does not have.
+func (a Accounts) checkNetworks(added []string) error {
+	if len(added) == 0 {
+		return nil
+	}
+	v := view.Dir(a.Tree)
+	if !v.AllAnnounce(members.ProtocolPVE93) { // an older node would leave the member of a VNet that it deletes
+		return errors.New("networks can join a pool once all online nodes are upgraded")
+	}
+	applied, err := sdn.Running(v)
+	if err != nil {
+		return err
+	}
+	for _, member := range added {
+		n, isValid := user.ParseNetwork(member)
+		switch vnet, exists := applied.VNet(n.VNet); {
+		case !isValid:
+			return fmt.Errorf("'%s' is not a network", member)
+		case !exists:
+			return fmt.Errorf("VNet '%s' does not exist or is not applied", n.VNet)
+		case vnet.Zone != n.Zone:
+			return fmt.Errorf("VNet '%s' is in zone '%s', not '%s'", n.VNet, vnet.Zone, n.Zone)
+		case n.Tag != "" && !vnet.VLANAware:
+			return fmt.Errorf("VNet '%s' is not VLAN-aware, so it has no tags; add it as vnet/%s/%[1]s", n.VNet, n.Zone)
+		}
+	}
+	return nil
 }
 
 // member has a guest join a pool or leave it.
@@ -101,7 +155,7 @@ func member(c *user.Config, pool string, vmid int, leave, move bool) error {
 	return nil
 }
 
-// DeletePool removes an empty pool and what was granted on it. Members that do
+// DeletePool removes an empty pool and what was granted on it. Guests and storages that do
 // not exist any more do not count.
 func (a Accounts) DeletePool(ctx context.Context, name string) error {
 	guests, err := guestkit.All(a.Tree)
@@ -130,6 +184,9 @@ func (a Accounts) DeletePool(ctx context.Context, name string) error {
 			if _, exists := storages.Section(storage); exists || storage == "local" { // which every node has
 				return fmt.Errorf("pool '%s' is not empty (contains storage '%s')", name, storage)
 			}
+		}
+		if networks := p.VNets(); len(networks) > 0 {
+			return fmt.Errorf("pool '%s' is not empty (contains network '%s')", name, networks[0])
 		}
 		delete(c.Pools, name)
 		if p.Parent != "" {

@@ -97,7 +97,11 @@ func (d domain) changeToken(do func(context.Context, access.Caller, accounts.Set
 			delete(r, "expire")
 		}
 		if secret != "" {
-			r = method.Record{"full-tokenid": id.String(), "info": r, "value": secret}
+			shown := r
+			r = method.Record{"full-tokenid": id.String(), "info": shown, "value": secret}
+			if c.Bool("regenerate") { // this answer has them at the top too
+				maps.Copy(r, shown)
+			}
 			_ = d.logChange(c, nil, "generated a secret for token '%s'", id)
 		}
 		return r, nil

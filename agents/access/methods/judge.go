@@ -134,17 +134,18 @@ func notRoot(c *method.Call) error {
 	return nil
 }
 
-// noMore keeps callers from a token that may do all that another user may.
+// noMore keeps callers from privileges that they could not grant themselves: those of another
+// user, through a token without privilege separation, and those of a token, through a new secret.
 func (d domain) noMore(c *method.Call) error {
 	rules, err := d.Who.RulesFor(c)
 	if err != nil {
 		return err
 	}
 	asks := c.Values["privsep"] == "0" || slices.Contains(schema.SplitList(c.Values["delete"]), "privsep")
-	has := rules.Users[c.Values["userid"]]
-	if has != nil && has.Tokens[c.Values["tokenid"]] != nil {
-		// A new secret for a token that may do all is as good as a new one.
-		asks = asks || !has.Tokens[c.Values["tokenid"]].Privsep && c.Values["regenerate"] == "1"
+	if has := rules.Users[c.Values["userid"]]; has != nil && has.Tokens[c.Values["tokenid"]] != nil {
+		staysUnrestricted := !has.Tokens[c.Values["tokenid"]].Privsep && c.Values["privsep"] != "1"
+		setsExpiry := c.Has("expire") || slices.Contains(schema.SplitList(c.Values["delete"]), "expire")
+		asks = asks || c.Bool("regenerate") || (staysUnrestricted && setsExpiry)
 	}
 	if asks && self(c) != nil && !grantsAll(c) {
 		return forbidden
@@ -156,7 +157,7 @@ func (d domain) noMore(c *method.Call) error {
 // everywhere, whoever may make such things.
 func modifier(path string) method.Need {
 	n := method.Need{Path: path, Privileges: []string{"Permissions.Modify"}, Any: true}
-	for _, kind := range [][2]string{{"/storage/", "Datastore.Allocate"}, {"/vms/", "VM.Allocate"}, {"/pool/", "Pool.Allocate"}} {
+	for _, kind := range [][2]string{{"/storage/", "Datastore.Allocate"}, {"/vms/", "VM.Allocate"}, {"/pool/", "Pool.Allocate"}, {"/sdn/", "SDN.Allocate"}} {
 		if strings.HasPrefix(path, kind[0]) {
 			n.Privileges = append(n.Privileges, kind[1])
 		}
@@ -196,7 +197,7 @@ func (d domain) mayGrant(c *method.Call) error {
 	return nil
 }
 
-// members refuses who may not decide about the guests and storages that are to join a
+// members refuses who may not decide about the guests, storages and networks that are to join a
 // pool or leave it, or about the pool that a guest is taken from.
 func (d domain) members(c *method.Call) error {
 	rules, err := d.Who.RulesFor(c)
@@ -218,6 +219,26 @@ func (d domain) members(c *method.Call) error {
 		if err := c.May(modifier("/storage/" + id)); err != nil {
 			return err
 		}
+	}
+	for _, member := range schema.SplitList(c.Values["network"]) {
+		if err := mayPoolNetwork(c, rules, member); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// mayPoolNetwork refuses who may not decide about a network. To add all tags of a VNet, the privilege has to reach them.
+func mayPoolNetwork(c *method.Call, rules access.Rules, member string) error {
+	n, _ := user.ParseNetwork(member) // the parameter has that format
+	if err := c.May(modifier(n.Path())); err != nil {
+		return err
+	}
+	if n.Tag != user.AllTags || c.Values["delete"] == "1" || c.Can(n.Path(), "Permissions.Modify") {
+		return nil
+	}
+	if propagates := rules.Privileges(c.Caller, n.Path())["SDN.Allocate"]; !propagates {
+		return method.Forbid(fmt.Errorf("adding '%s' needs Permissions.Modify on %s, or SDN.Allocate with propagation", member, n.Path()))
 	}
 	return nil
 }

@@ -213,12 +213,13 @@ func (d domain) grants() []method.Method {
 func (d domain) pools() []method.Method {
 	allocate := method.On("/pool/{poolid}", "Pool.Allocate")
 	comment := schema.Keys{"comment": schema.Text().Help("A free-form comment.")}
-	kind := schema.Keys{"type": schema.Choice("qemu", "lxc", "storage").Help("List only pool members of this type.")}
+	kind := schema.Keys{"type": schema.Choice("qemu", "lxc", "storage", "network").Help("List only pool members of this type.")}
 	one := schema.Keys{"poolid": schema.Named("pve-poolid").Help("Show only this pool, including its members."),
-		"type": schema.Choice("qemu", "lxc", "storage").Needs("poolid").Help("List only pool members of this type.")}
+		"type": schema.Choice("qemu", "lxc", "storage", "network").Needs("poolid").Help("List only pool members of this type.")}
 	keys := comment.With(schema.Keys{
 		"allow-move": schema.Bool().Else(0).Help("Allow adding guests that are already in another pool. They are removed from that pool."),
-		"delete":     schema.Bool().Else(0).Help("Remove the given guests and storages from the pool instead of adding them."),
+		"delete":     schema.Bool().Else(0).Help("Remove the given guests, storages and networks from the pool instead of adding them."),
+		"network":    schema.Named("pve-pool-network-list").Help("The networks to add to the pool or remove from it: vnet/ZONE/VNET, followed by /TAG for one VLAN tag or by /* for all."),
 		"storage":    schema.Named("pve-storage-id-list").Help("The storages to add to the pool or remove from it."),
 		"vms":        schema.Named("pve-vmid-list").Help("The VMIDs of the guests to add to the pool or remove from it."),
 	})
@@ -226,11 +227,11 @@ func (d domain) pools() []method.Method {
 	return []method.Method{
 		{At: "GET /pools", Tool: "pveum pool list", Text: "List the resource pools, or the members of one pool.", Do: d.listPools, Below: "poolid", Columns: "poolid comment members", Keys: one},
 		{At: "POST /pools", Tool: "pveum pool add <poolid>", Text: "Create a resource pool.", Do: change("poolid", d.accounts.AddPool), Needs: allocate, Keys: name("poolid").With(comment)},
-		{At: "PUT /pools", Tool: "pveum pool modify <poolid>", Text: "Change a pool's comment, or add or remove guests and storages.", Do: modify, Needs: allocate, Authorize: d.members,
+		{At: "PUT /pools", Tool: "pveum pool modify <poolid>", Text: "Change a pool's comment, or add or remove guests, storages and networks.", Do: modify, Needs: allocate, Authorize: d.members,
 			Keys: name("poolid").With(keys)},
 		{At: "DELETE /pools", Tool: "pveum pool delete <poolid>", Text: "Delete an empty pool.", Do: drop, Needs: allocate, Keys: name("poolid")},
 		{At: "GET /pools/{poolid}", Text: "Show a pool and its members.", Do: d.onePool, Needs: method.On("/pool/{poolid}", "Pool.Audit"), Keys: kind},
-		{At: "PUT /pools/{poolid}", Text: "Change a pool's comment, or add or remove guests and storages.", Do: modify, Needs: allocate, Authorize: d.members, Keys: keys},
+		{At: "PUT /pools/{poolid}", Text: "Change a pool's comment, or add or remove guests, storages and networks.", Do: modify, Needs: allocate, Authorize: d.members, Keys: keys},
 		{At: "DELETE /pools/{poolid}", Text: "Delete an empty pool.", Do: drop, Needs: allocate},
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"etcpve/agents/cluster/inventory"
 	"etcpve/agents/kit/method"
@@ -66,6 +67,12 @@ func (d domain) pool(c *method.Call) (method.Record, error) {
 			node = slices.Min(nodes)
 		}
 		members = append(members, have.Storage(s, node))
+	}
+	if kind == "" || kind == "network" {
+		for _, n := range pool.VNets() {
+			label := fmt.Sprintf("%s (%s)", strings.TrimSuffix(n.VNet+"."+n.Tag, "."), n.Zone)
+			members = append(members, method.Record{"type": "network", "network-type": "vnet", "id": "network/" + n.String(), "network": n.String(), "text": label})
+		}
 	}
 	r := method.Record{"poolid": id, "members": members}
 	r.Put("comment", pool.Comment)

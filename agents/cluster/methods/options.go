@@ -53,7 +53,7 @@ func (d domain) options(_ context.Context, c *method.Call) (any, error) {
 	for _, s := range file.Settings() {
 		rule := definitions.Datacenter[s.Key]
 		switch {
-		case !audit && s.Key != "console" && s.Key != "tag-style":
+		case !audit && !slices.Contains([]string{"console", "tag-style", "token-policy"}, s.Key):
 		case rule != nil && rule.Format.Keys != nil && !slices.Contains(plainly, s.Key):
 			if values, err := rule.Format.Keys.Parse(s.Value); err == nil {
 				r[s.Key] = object(rule.Format.Keys, values)

@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
+	"etcpve/cfs/format/contenttype"
 	"etcpve/cfs/format/trash"
 	"etcpve/cfs/format/upid"
 	"etcpve/cfs/layout"
@@ -265,4 +266,12 @@ func Content(kind layout.Kind) string {
 		return storage.Rootdir
 	}
 	return storage.Images
+}
+
+// DiskContent is the content type that a storage must allow for the disks of a kind of guest.
+func DiskContent(kind layout.Kind) string {
+	if kind == layout.LXC {
+		return storage.Rootdir
+	}
+	return contenttype.VMVolume
 }

@@ -16,6 +16,7 @@ import (
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/bandwidth"
+	"etcpve/cfs/format/contenttype"
 	"etcpve/cfs/format/datacenter"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
@@ -212,7 +213,7 @@ func (j transfer) carries(ctx context.Context, p *Plan, u use, to string) (*Carg
 	}
 	s, _, err := there.Find(to)
 	if err == nil {
-		err = s.Keeps(job.Content(j.Kind))
+		err = s.Keeps(contenttype.OfVolume(job.Content(j.Kind), u.Volume.Volume))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("storage for '%s': %w", u.Volume.Volume, err)

@@ -3,9 +3,11 @@ package privilege
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 
 	"etcpve/agents/kit/method"
@@ -161,24 +163,34 @@ func (j Authorizer) network(key, value string) (needs []method.Need, err error) 
 	if err != nil || n.Bridge == "" {
 		return nil, err
 	}
-	tags := strings.FieldsFunc(n.Options["trunks"], func(r rune) bool { return r == ';' })
-	if tag := n.Options["tag"]; tag != "" {
-		tags = append(tags, tag)
+	zones, err := zonesOf(j.Tree, n.Bridge)
+	if err != nil {
+		return nil, err
 	}
+	tags := vlanTags(n.Options["trunks"] + ";" + n.Options["tag"])
 	if len(tags) == 0 {
-		tags = []string{""}
+		return []method.Need{useIn(zones, n.Bridge)}, nil
 	}
 	for _, tag := range tags {
-		if strings.Contains(tag, "-") { // a range: whoever may use all of them
-			tag = ""
-		}
-		need, err := UseOfBridge(j.Tree, n.Bridge, tag)
-		if err != nil {
-			return nil, err
-		}
-		needs = append(needs, need)
+		needs = append(needs, useIn(zones, n.Bridge+"/"+strconv.Itoa(tag)))
 	}
 	return needs, nil
+}
+
+// vlanTags returns each tag in a valid list of tags and ranges once, sorted.
+func vlanTags(list string) []int {
+	const highest = 4095
+	tags := map[int]bool{}
+	for _, part := range schema.SplitList(list) {
+		from, to, _ := strings.Cut(part, "-")
+		first, _ := strconv.Atoi(from)
+		last, _ := strconv.Atoi(to) // 0 for a single tag
+		tags[first] = true
+		for tag := first; tag <= min(last, highest); tag++ {
+			tags[tag] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(tags))
 }
 
 func isInterface(name string) bool {
@@ -186,15 +198,29 @@ func isInterface(name string) bool {
 	return err == nil
 }
 
-// UseOfBridge returns the privilege to connect a guest to a VNet or bridge, or to one VLAN of it.
+// UseOfBridge returns the privilege to connect a guest to a VNet or bridge.
+func UseOfBridge(tree, bridge string) (method.Need, error) {
+	zones, err := zonesOf(tree, bridge)
+	return useIn(zones, bridge), err
+}
+
+// useIn returns the privilege to use BRIDGE or BRIDGE/TAG in one of some zones.
+func useIn(zones []string, network string) (need method.Need) {
+	for _, zone := range zones {
+		need.Or = append(need.Or, method.On(sdn.VNetPath(zone, network), "SDN.Use")...)
+	}
+	return need
+}
+
+// zonesOf returns the zones below which access control lists name a VNet or bridge.
 // A VNet that is only saved counts unless an interface has its name. The nodes' own bridges are in
 // the zone localnetwork, for which localnet is another name unless a real zone has it.
-func UseOfBridge(tree, bridge, tag string) (method.Need, error) {
+func zonesOf(tree, bridge string) ([]string, error) {
 	v := view.Dir(tree)
 	running, e1 := sdn.Running(v)
 	saved, e2 := sdn.Saved(v)
 	if err := errors.Join(e1, e2); err != nil {
-		return method.Need{}, err
+		return nil, err
 	}
 	zones := []string{"localnet", "localnetwork"}
 	if _, isReal := running.Zone("localnet"); isReal {
@@ -209,9 +235,5 @@ func UseOfBridge(tree, bridge, tag string) (method.Need, error) {
 			break
 		}
 	}
-	var need method.Need
-	for _, zone := range zones {
-		need.Or = append(need.Or, method.On(strings.TrimSuffix(sdn.VNetPath(zone, bridge)+"/"+tag, "/"), "SDN.Use")...)
-	}
-	return need, nil
+	return zones, nil
 }

@@ -84,7 +84,7 @@ func (c *Checker) checkContent(v guest.Volume) error {
 	}
 	content := at.Volume.Content
 	if content == storage.Images {
-		content = job.Content(v.Kind)
+		content = job.DiskContent(v.Kind)
 	}
 	if _, given := at.Config.Values["content"]; (given || v.Kind == layout.LXC) && at.Volume.Content != storage.Rootdir {
 		if err := at.Config.Keeps(content); err != nil {

@@ -100,7 +100,7 @@ func CheckStorage(c *method.Call, storages storage.Catalog, kind layout.Kind, id
 
 // CheckBridge refuses a bridge of this node to which a caller cannot connect an incoming guest.
 func CheckBridge(c *method.Call, tree, bridge string) error {
-	need, err := privilege.UseOfBridge(tree, bridge, "")
+	need, err := privilege.UseOfBridge(tree, bridge)
 	if err == nil {
 		err = c.May(need)
 	}

@@ -12,7 +12,6 @@ import (
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/inventory"
-	"etcpve/agents/storage"
 	"etcpve/agents/storage/series"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/tasks"
@@ -163,7 +162,7 @@ func (j Work) MayCreate(ctx context.Context) error {
 		if id := j.Text(key); id != "" {
 			s, _, err := j.Catalog.Find(id)
 			if err == nil {
-				err = s.Keeps(storage.Images)
+				err = s.Keeps(job.DiskContent(j.Kind))
 			}
 			if err != nil {
 				return fmt.Errorf("%s: %w", key, err)

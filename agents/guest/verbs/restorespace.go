@@ -111,7 +111,7 @@ func (j Work) mayDeleteFirst(ctx context.Context, r Restoration) error {
 	for _, n := range r.Needs {
 		s, _, err := j.Catalog.Activate(ctx, n.Storage)
 		if err == nil {
-			err = s.Keeps(job.Content(j.Kind))
+			err = s.Keeps(job.DiskContent(j.Kind))
 		}
 		if err != nil {
 			return err

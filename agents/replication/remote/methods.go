@@ -122,7 +122,7 @@ func (n Node) mayTest(c *method.Call) error {
 	if err != nil || !c.Has("bridge") {
 		return err
 	}
-	need, err := privilege.UseOfBridge(n.Tree, c.Values["bridge"], "")
+	need, err := privilege.UseOfBridge(n.Tree, c.Values["bridge"])
 	if err != nil {
 		return err
 	}

@@ -109,8 +109,7 @@ func (d domain) addFormats(r method.Record, s *storage.Config) {
 // asked reports whether a list is to hold a storage. One that is not for this node counts
 // as disabled here, which "enabled" does not hide.
 func (d domain) asked(s *storage.Config, v schema.Values) bool {
-	keeps := func(content string) bool { return slices.Contains(s.Content(), content) }
-	if v["content"] != "" && !(d.usable(s) && slices.ContainsFunc(schema.SplitList(v["content"]), keeps)) {
+	if v["content"] != "" && !(d.usable(s) && slices.ContainsFunc(schema.SplitList(v["content"]), s.Content().Has)) {
 		return false
 	}
 	target := v["target"]

@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/prune"
 	"etcpve/agents/storage/series"
+	"etcpve/cfs/format/contenttype"
 	"etcpve/cfs/format/schema"
 )
 
@@ -38,6 +39,9 @@ func contents(id string, i storage.Info) method.Record {
 			r[key] = number
 		}
 	}
+	if specific := contenttype.OfVolume(i.Content, i.Name); specific != i.Content {
+		r["vtype"] = specific
+	}
 	r.Put("parent", i.Parent)
 	r.Put("subtype", i.Subtype)
 	r.Put("notes", i.Notes)
@@ -59,16 +63,20 @@ func (d domain) content(ctx context.Context, c *method.Call) (any, error) {
 		return nil, err
 	}
 	all := []method.Record{}
-	if content != "" && !slices.Contains(s.Content(), content) {
+	general := contenttype.General(content)
+	if content != "" && !s.Content().Has(general) {
 		return all, nil
 	}
 	vmid, _ := strconv.ParseUint(c.Values["vmid"], 10, 32) // 0 if it was not given
-	found, err := d.List(ctx, id, content, uint32(vmid))
+	found, err := d.List(ctx, id, general, uint32(vmid))
 	if err != nil {
 		return nil, err
 	}
 	guests := map[uint32]*series.Guest{}
 	for _, i := range found {
+		if content != general && content != contenttype.OfVolume(i.Content, i.Name) {
+			continue
+		}
 		at, err := d.Locate(id + ":" + i.Name)
 		at.Listed = &i
 		if c.Shell() || err == nil && at.Usable(c) == nil {

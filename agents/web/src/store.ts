@@ -142,7 +142,12 @@ export const guestMethod = (g: Resource) => `/nodes/{node}/${g.type as "qemu" | 
 export const serviceID = (g: Resource) => `${g.type === "lxc" ? "ct" : "vm"}:${g.vmid}`;
 
 /** The kind of content that the disks of a kind of guest are. */
-export const diskContent = (kind: string) => (kind === "lxc" ? "rootdir" : "images");
+export const diskContent = (kind: string) => (kind === "lxc" ? "ct-vol" : "vm-vol");
+
+const generalContent: Record<string, string> = { "vm-vol": "images", "vm-state": "images", "ct-vol": "rootdir" };
+
+/** Whether a storage's content types allow one: images includes vm-vol and vm-state, and rootdir includes ct-vol. */
+export const allows = (types: string | undefined, content: string) => !!types?.split(",").some((own) => own === content || own === generalContent[content]);
 
 let last = 0;
 

@@ -1,6 +1,7 @@
 package definitions
 
 import (
+	"etcpve/cfs/format/matcher"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 )
@@ -13,6 +14,7 @@ var Notifications = &section.Definition{
 		"body":           text().Help("Template of the webhook's request body, in base64."),
 		"comment":        text().Help("Free-form comment."),
 		"disable":        boolean().Help("Disable this entry without deleting it. The default is 0."),
+		"expression":     text().Help("Conditions as one line of JSON, in place of the match keys, mode and invert-match."),
 		"from-address":   text().Help("Mail address of the sender."),
 		"header":         many(text()).Secret().Help("HTTP header of the webhook's request, as name=NAME,value=BASE64. Can be repeated."),
 		"invert-match":   boolean().Help("Select the events that do not match the conditions."),
@@ -30,16 +32,21 @@ var Notifications = &section.Definition{
 		"username":       text().Help("User name for logging in to the server."),
 	},
 	Isolated: true,
-	Types: own(map[string]schema.Keys{
+	Types: withMatcherCheck(own(map[string]schema.Keys{
 		"matcher": {"mode": oneOf("all any").Help("Whether all conditions must match (the default), or any one.")},
 		"smtp":    {"mode": oneOf("insecure starttls tls").Help("Encryption of the SMTP connection; the default is tls.")},
 	}, kinds(map[string]string{
 		"gotify":   "comment? disable? origin? server",
-		"matcher":  "comment? disable? invert-match? match-calendar? match-field? match-severity? origin? target?",
+		"matcher":  "comment? disable? expression? invert-match? match-calendar? match-field? match-severity? origin? target?",
 		"sendmail": "author? comment? disable? from-address? mailto? mailto-user? origin?",
 		"smtp":     "author? comment? disable? from-address mailto? mailto-user? origin? port? server username?",
 		"webhook":  "body? comment? disable? header? method origin? url",
-	})),
+	}))),
+}
+
+func withMatcherCheck(types map[string]*section.Type) map[string]*section.Type {
+	types["matcher"].Check = matcher.Check
+	return types
 }
 
 // NotificationSecrets is priv/notifications.cfg: what root alone may read of the same sections.

@@ -65,6 +65,14 @@ var Datacenter = schema.Keys{
 		"ordering":       oneOf("config alphabetical").Help("Sort a guest's tags alphabetically (the default), or keep the order of its configuration."),
 		"shape":          oneOf("full circle dense none").Help("Has no effect: tags always have the same shape."),
 	}).Help("Appearance of tags in the web interface."),
+	"token-policy": properties(schema.Keys{
+		"allow-extension-on-regenerate": boolean().Help("Allow a later expiry date despite disallow-expiry-extension if the token gets a new secret."),
+		"default-to-max-lifetime":       boolean().Help("Give a token that a tool creates without an expiry date the max-lifetime, instead of refusing it."),
+		"disallow-expiry-extension":     boolean().Help("Refuse to postpone or remove the expiry date of a token."),
+		"max-lifetime":                  integer(1).Help("Longest lifetime of a token in seconds, counted from when its expiry date is set. It implies require-expiry."),
+		"require-expiry":                boolean().Help("Refuse a new token without an expiry date, and the removal of one."),
+		"require-privilege-separation":  boolean().Help("Refuse to create a token with all privileges of its user, or to give them to one."),
+	}).Help("Rules for new API tokens and for changes of their settings. Existing tokens keep working."),
 	"trash-days": integer(0, 36500).Help("Days for which destroyed guests and removed volumes stay in the trash. With 0, the default, they are freed at once."),
 	"u2f": properties(schema.Keys{
 		"appid":  text().Help("Has no effect: security keys are used through WebAuthn."),

@@ -3,6 +3,7 @@ package definitions
 import (
 	"strings"
 
+	"etcpve/cfs/format/contenttype"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 )
@@ -19,7 +20,7 @@ var Storage = &section.Definition{
 		"bwlimit":                  properties(bandwidth).Help("Bandwidth limits for each kind of operation, in KiB/s. The default is no limit."),
 		"comstar_hg":               text().Help("Has no effect: only LIO is supported as the iSCSI provider."),
 		"comstar_tg":               text().Help("Has no effect: only LIO is supported as the iSCSI provider."),
-		"content":                  named("pve-storage-content-list").Help("Allowed content types: images (VM disks), rootdir (container volumes), vztmpl (container templates), iso, backup, snippets or import."),
+		"content":                  named("pve-storage-content-list").Help("Allowed content types: images (for VMs), vm-vol (only their disks), vm-state (only their saved memory), rootdir or ct-vol (container volumes), vztmpl (container templates), iso, backup, snippets or import."),
 		"content-dirs":             named("pve-dir-override-list").Help("Other subdirectories for content types, as CONTENT=DIRECTORY, separated by commas."),
 		"create-base-path":         boolean().Else(1).Help("Create the storage's directory if it does not exist."),
 		"create-subdirs":           boolean().Else(1).Help("Create the subdirectories for the content types."),
@@ -93,9 +94,9 @@ var Storage = &section.Definition{
 		"esxi": storage("import",
 			"content? disable? nodes? password? port? server shared? skip-cert-verification? username"),
 		"glusterfs": glusterfs(),
-		"iscsi": storage("images none",
+		"iscsi": luns(
 			"bwlimit? content? disable? nodes? portal! target!"),
-		"iscsidirect": storage("images none",
+		"iscsidirect": luns(
 			"bwlimit? content? disable? nodes? portal! target!"),
 		"lvm": storage("images rootdir",
 			"base?! bwlimit? content? disable? nodes? saferemove? saferemove-stepsize? saferemove_throughput? shared? snapshot-as-volume-chain? tagged_only? vgname!"),
@@ -118,7 +119,12 @@ var Storage = &section.Definition{
 
 // storage makes a type that can hold certain content.
 func storage(content, keys string) *section.Type {
-	return &section.Type{Options: takes(keys), Words: map[string][]string{"content": strings.Fields(content)}}
+	return &section.Type{Options: takes(keys), Words: map[string][]string{"content": contenttype.List(strings.Fields(content)).WithSpecific()}}
+}
+
+// luns makes a type whose volumes exist already. It has no room for the saved memory of a VM.
+func luns(keys string) *section.Type {
+	return &section.Type{Options: takes(keys), Words: map[string][]string{"content": {contenttype.Images, contenttype.VMVolume, "none"}}}
 }
 
 // glusterfs is a type that Proxmox VE dropped in version 9.

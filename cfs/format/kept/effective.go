@@ -21,6 +21,7 @@ type Effective struct {
 	Limit *user.Config
 
 	// LimitPools are the deleted pools of guests and storages, and those in which a guest's place is held back, by ACL path.
+	// Those of networks are here by the member.
 	LimitPools map[string][]string
 }
 
@@ -32,14 +33,17 @@ type Leftover struct {
 }
 
 // Leftovers returns the entries of user.cfg that belong to deleted objects. Those of a
-// deleted realm or storage count until a new one takes its name.
+// deleted realm or storage count until a new one takes its name. Those of a VNet do not, because
+// guests can be connected to a new one before it is applied.
 func (r *Records) Leftovers(content string) (all []Leftover) {
 	if !slices.ContainsFunc(r.List, func(one *Record) bool { return len(one.Entries) > 0 }) {
 		return nil
 	}
 	defined, entries := Defined(user.File, content), Entries(content)
 	for _, one := range r.List {
-		if _, exists := defined[one.Object]; one.Replaced == 0 && (exists || one.Object.File() != user.File) {
+		_, exists := defined[one.Object]
+		waitsForSuccessor := one.Object.Type() == Realm || one.Object.Type() == Storage
+		if one.Replaced == 0 && (exists || waitsForSuccessor) {
 			continue
 		}
 		for _, e := range one.Entries {

@@ -14,6 +14,7 @@ import (
 //	acl:1:/vms/100:ann@pve:PVEAuditor   one role of one user, token or @group on a path
 //	group:admins:ann@pve                one membership
 //	pool:web:nas                        one storage of a pool
+//	pool:web:vnet/office/lan            one network of a pool
 //	pool:web:/vms/100                   one guest of a pool
 //	token:ann@pve!ci                    a token, which belongs to its user
 type Entry string
@@ -65,8 +66,8 @@ func entriesOf(r user.Record) (all []Entry) {
 		for _, vmid := range schema.SplitList(r.Field(2)) {
 			all = append(all, PoolMember(r.Field(0), vmid))
 		}
-		for _, storage := range schema.SplitList(r.Field(3)) {
-			all = append(all, Entry("pool:"+r.Field(0)+":"+storage))
+		for _, member := range schema.SplitList(r.Field(3) + "," + r.Field(4)) {
+			all = append(all, Entry("pool:"+r.Field(0)+":"+member))
 		}
 	case "acl":
 		path, _ := user.NormalizePath(r.Field(1))
@@ -90,6 +91,9 @@ func (e Entry) Objects() []Object {
 	if !isACL {
 		who := string(e[strings.LastIndex(string(e), ":")+1:])
 		if strings.HasPrefix(string(e), "pool:") {
+			if n, isNetwork := user.ParseNetwork(who); isNetwork {
+				return []Object{vnetIn(n.Zone, n.VNet)}
+			}
 			return []Object{Storage.Named(who)}
 		}
 		if owner, _, isToken := user.CutToken(who); isToken {
@@ -125,7 +129,7 @@ func holderObjects(who string) (all []Object) {
 }
 
 // memberLists has the fields that list members, for each kind of line, with what precedes a member in its entry.
-var memberLists = map[string]map[int]string{"group": {1: ""}, "pool": {2: guestPath, 3: ""}}
+var memberLists = map[string]map[int]string{"group": {1: ""}, "pool": {2: guestPath, 3: "", 4: ""}}
 
 // Without returns user.cfg without some entries. All other lines keep every byte.
 func Without(content string, drop map[Entry]bool) string {

@@ -1,7 +1,7 @@
 // Package kept reads what the cluster file system remembers about deleted files and objects.
 //
 // It owns the files below priv/.kept: the records of deleted users, tokens, groups, roles, pools,
-// realms, storages and guests, the last definitions of security groups, IP sets and aliases that rules still name,
+// realms, storages, VNets and guests, the last definitions of security groups, IP sets and aliases that rules still name,
 // and copies of files that were removed a moment ago. It never opens a file; package keeper
 // writes them.
 package kept

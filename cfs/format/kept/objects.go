@@ -3,10 +3,12 @@ package kept
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
 	"path"
 	"strings"
 
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/user"
 )
@@ -15,11 +17,12 @@ import (
 const (
 	RealmFile   = "domains.cfg"
 	StorageFile = "storage.cfg"
+	VNetFile    = sdn.RunningFile // a VNet is deleted when that is applied
 )
 
 // DefinesObjects reports whether deletions from a file are recorded.
 func DefinesObjects(file string) bool {
-	return file == user.File || file == RealmFile || file == StorageFile
+	return file == user.File || file == RealmFile || file == StorageFile || file == VNetFile
 }
 
 // A Type is a type of object in those files.
@@ -35,8 +38,12 @@ const (
 	Realm Type = "realm"
 
 	Storage Type = "storage"
+	VNet    Type = "vnet"  // named ZONE/VNET; only the members of pools refer to it
 	Guest   Type = "guest" // named by its VMID; it has a file of its own
 )
+
+// IsResource reports whether entries may be written for such an object before it exists, and have a meaning meanwhile.
+func (t Type) IsResource() bool { return t == Storage || t == VNet }
 
 // An Object is a type and a name: "user:ann@pve".
 type Object string
@@ -57,6 +64,8 @@ func (o Object) File() string {
 		return RealmFile
 	case Storage:
 		return StorageFile
+	case VNet:
+		return VNetFile
 	}
 	return user.File
 }
@@ -64,7 +73,7 @@ func (o Object) File() string {
 // A Definition is what a file says about an object.
 type Definition struct {
 	Text    string   // without the blanks that do not count
-	Members []string // a group's users, a role's privileges, or the ACL paths of a pool's guests and storages
+	Members []string // a group's users, a role's privileges, or a pool's networks and the ACL paths of its guests and storages
 }
 
 // Digest identifies a version of a file or a definition.
@@ -81,11 +90,13 @@ func Defined(file, content string) map[Object]Definition {
 		return definedSections(Realm, content, "pam", "pve")
 	case StorageFile:
 		return definedSections(Storage, content, "local")
+	case VNetFile:
+		return definedVNets(content)
 	}
 	all := map[Object]Definition{User.Named(user.Root): {}}
 	records := user.ParseDocument(content).Records()
 	for _, r := range records {
-		t, d := Type(r.Kind), Definition{Text: strings.TrimRight(strings.Join(r.Fields, ":"), ":")}
+		t, d := Type(r.Kind), Definition{Text: textOf(r)}
 		switch t {
 		case Group, Role:
 			d.Members = schema.SplitList(r.Field(1))
@@ -110,6 +121,26 @@ func Defined(file, content string) map[Object]Definition {
 	return all
 }
 
+func textOf(r user.Record) string { return strings.TrimRight(strings.Join(r.Fields, ":"), ":") }
+
+// WasDefinedBy reports whether a line of user.cfg is the last one that the deleted object had.
+func (r *Record) WasDefinedBy(line user.Record) bool { return r.Line == Digest(textOf(line)) }
+
+func vnetIn(zone, name string) Object { return VNet.Named(zone + "/" + name) }
+
+// definedVNets returns the VNets of the applied SDN configuration. An unreadable one has none.
+func definedVNets(content string) map[Object]Definition {
+	all := map[Object]Definition{}
+	applied, err := sdn.ParseRunning(content)
+	if err != nil {
+		return all
+	}
+	for _, v := range applied.VNets {
+		all[vnetIn(v.Zone, v.ID)] = Definition{Text: fmt.Sprint(v.Values)}
+	}
+	return all
+}
+
 // addPool adds the members of a pool to it and to the pools around it, which exist without a line.
 func addPool(all map[Object]Definition, r user.Record) {
 	for name := r.Field(0); name != "." && name != "/"; name = path.Dir(name) {
@@ -120,6 +151,7 @@ func addPool(all map[Object]Definition, r user.Record) {
 		for _, storage := range schema.SplitList(r.Field(3)) {
 			d.Members = append(d.Members, "/storage/"+storage)
 		}
+		d.Members = append(d.Members, schema.SplitList(r.Field(4))...)
 		all[Pool.Named(name)] = d
 	}
 }

@@ -14,7 +14,7 @@ import (
 // AccessFile holds the Records, in JSON.
 const AccessFile = Dir + "/access.json"
 
-// Records describe deleted users, tokens, groups, roles, pools, realms, storages and guests, oldest first.
+// Records describe deleted users, tokens, groups, roles, pools, realms, storages, VNets and guests, oldest first.
 type Records struct {
 	List []*Record `json:"records"`
 

@@ -51,7 +51,9 @@ func userLines() (objects []keyedObject) {
 		objects = append(objects, keyedObject{fields, func(values map[string]string) string {
 			line := kind + ":" + map[string]string{"user": "ann@pve", "token": "root@pam!ci", "group": "a", "pool": "a", "role": "A"}[kind] + ":"
 			for _, field := range fields {
-				line += values[field] + ":"
+				if field != "network" || values[field] != "" { // a pool has this field only with members
+					line += values[field] + ":"
+				}
 			}
 			return "user:old:1:0::::::\nuser:new:1:0::::::\n" + line + "\n" // the members exist
 		}})

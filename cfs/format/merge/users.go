@@ -21,10 +21,10 @@ var (
 		"user":  {"enable", "expire", "firstname", "lastname", "email", "comment", "keys"},
 		"token": {"expire", "privsep", "comment"},
 		"group": {"member", "comment"},
-		"pool":  {"comment", "guest", "storage"},
+		"pool":  {"comment", "guest", "storage", "network"},
 		"role":  {"privilege"},
 	}
-	listFields = []string{"member", "guest", "storage", "privilege"}
+	listFields = []string{"member", "guest", "storage", "network", "privilege"}
 )
 
 // Keys that are no fields: the name, and what a newer release has written after the known fields.

@@ -57,6 +57,9 @@ func SplitList(list string) []string {
 	})
 }
 
+// vlanTag matches the numbers from 1 to 4094.
+const vlanTag = `[1-9]\d{0,2}|[1-3]\d{3}|40[0-8]\d|409[0-4]`
+
 // formats are the named formats that are no property strings.
 var formats = map[string]check{
 	"pve-vmid":       match(`[1-9][0-9]{2,8}`, "value does not look like a valid VM ID"),
@@ -117,13 +120,14 @@ var formats = map[string]check{
 	"pve-storage-vgname":                  match(`(?i)[a-z0-9+_.][a-z0-9+_.-]*`, "lvm volume group name '%s' contains illegal characters"),
 	"pve-storage-options":                 match(`[^\s]+`, "value '%s' is not a valid mount options list"),
 	"pve-storage-format":                  oneOf("raw", "qcow2", "vmdk", "subvol"),
-	"pve-storage-content":                 oneOf("images", "rootdir", "vztmpl", "iso", "backup", "snippets", "import", "none"),
+	"pve-storage-content":                 oneOf("images", "vm-vol", "vm-state", "rootdir", "ct-vol", "vztmpl", "iso", "backup", "snippets", "import", "none"),
 	"pve-storage-zfs-blocksize":           match(`\d+[kKmM]?`, "value '%s' is not a valid block size"),
 	"pve-dir-override":                    match(`[\w.-]+=[^\s]+`, "invalid override '%s'"),
 	"pve-replication-job-id":              match(`[1-9][0-9]{2,8}-\d{1,9}`, "invalid replication job id '%s'"),
 	"pve-ha-node":                         match(`[a-zA-Z0-9]([a-zA-Z0-9-]*[a-zA-Z0-9])?(:\d+)?`, "value does not look like a valid ha node name"),
 	"pve-ha-resource-id":                  match(`[a-z]+:\S+`, "value does not look like a valid ha resource id"),
 	"pve-ha-resource-or-vm-id":            match(`([a-z]+:)?\S+`, "value does not look like a valid ha resource id"),
+	"pve-pool-network":                    match(`vnet(/[A-Za-z0-9][\w-]*){2}(/(\*|`+vlanTag+`))?`, "'%s' is not a network: expected vnet/ZONE/VNET, optionally followed by /* or by / and a VLAN tag from 1 to 4094"),
 	"pve-task-status-type":                oneOf("ok", "error", "warning", "unknown"),
 
 	"pve-volume-id-or-absolute-path": imageSource,

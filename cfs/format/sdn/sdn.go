@@ -29,6 +29,9 @@ const (
 	LockFile        = "sdn/.lock"
 )
 
+// ClusterLock keeps two changes of the SDN files from running at the same time. The name is that of Proxmox VE.
+const ClusterLock = "domain-sdn"
+
 // StagedFiles take effect only when they are applied. IPAMsFile and DNSFile take effect when saved.
 var StagedFiles = []string{ZonesFile, VNetsFile, SubnetsFile, ControllersFile, FabricsFile}
 

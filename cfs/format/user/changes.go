@@ -21,6 +21,7 @@ func Changes(before, after *Config) []string {
 	compare(&all, "pool", before.Pools, after.Pools, func(name string, was, is *Pool) {
 		all.addMembers(guestNames(orZero(was).VMs), guestNames(is.VMs), "guest %s", "pool '"+name+"'")
 		all.addMembers(orZero(was).Storages, is.Storages, "storage '%s'", "pool '"+name+"'")
+		all.addMembers(orZero(was).Networks, is.Networks, "network '%s'", "pool '"+name+"'")
 	})
 	return append(grants, all...)
 }

@@ -40,11 +40,12 @@ type Group struct {
 	Comment string
 }
 
-// A Pool is a set of guests and storages.
+// A Pool is a set of guests, storages and networks.
 type Pool struct {
 	Comment  string
 	VMs      map[int]bool
 	Storages map[string]bool
+	Networks map[string]bool // as written; see ParseNetwork
 	Parent   string          // of a nested pool
 	Pools    map[string]bool // nested directly in this one
 }
@@ -134,7 +135,7 @@ func newUser(enable bool) *User {
 }
 
 func newPool() *Pool {
-	return &Pool{VMs: map[int]bool{}, Storages: map[string]bool{}, Pools: map[string]bool{}}
+	return &Pool{VMs: map[int]bool{}, Storages: map[string]bool{}, Networks: map[string]bool{}, Pools: map[string]bool{}}
 }
 
 // HasRole reports whether a role exists, built in or in the file.

@@ -16,6 +16,8 @@ import (
 // save should be refused for. What another node's newer release may know is
 // only warned of.
 type Reader struct {
+	CheckToken TokenCheck // may be nil
+
 	c    *Config
 	file string
 	seen map[string]int // line of each kind and name
@@ -23,6 +25,24 @@ type Reader struct {
 	refused  []text.Error
 	doubtful []doubt
 	groupsOf map[string][]string // of members whose own line has not come yet
+}
+
+// A TokenCheck returns why a valid line of a token may not be saved.
+type TokenCheck func(line Record, t Token) error
+
+// CheckTokens returns what a check refuses in user.cfg, and no other problem.
+func CheckTokens(content string, check TokenCheck) (refused []text.Error) {
+	r := NewReader(File)
+	r.CheckToken = func(line Record, t Token) error {
+		if err := check(line, t); err != nil {
+			refused = append(refused, r.errorAt(line, 0, err.Error()))
+		}
+		return nil
+	}
+	for _, l := range text.Lines(content) {
+		r.Line(l)
+	}
+	return refused
 }
 
 // A doubt is a warning. If it awaits a kind and name, a later line that defines it ends the doubt.
@@ -209,12 +229,18 @@ func (r *Reader) token(rec Record) {
 		r.refuse(rec, 1, "expected the expiry time as seconds since 1970", "ignore token '%s' - (illegal characters in expire '%s')", id, rec.Field(1))
 		return
 	}
+	t := Token{Expire: expire, Privsep: r.boolean(rec, 2, "privsep", truthy), Comment: free(rec.Field(3))}
+	if r.CheckToken != nil {
+		if err := r.CheckToken(rec, t); err != nil {
+			r.refused = append(r.refused, r.errorAt(rec, 0, err.Error()))
+		}
+	}
 	u := r.c.Users[owner]
 	if u == nil {
 		r.doubt(rec, 0, "ignore token '%s' - user does not exist", id)
 		return
 	}
-	u.Tokens[name] = &Token{Expire: expire, Privsep: r.boolean(rec, 2, "privsep", truthy), Comment: free(rec.Field(3))}
+	u.Tokens[name] = &t
 }
 
 func (r *Reader) group(rec Record) {
@@ -296,6 +322,7 @@ func (r *Reader) pool(rec Record) {
 			r.refuse(rec, 3, "'"+storage+"' is not a storage ID", "ignore invalid storage '%s' in pool '%s'", storage, name)
 		}
 	}
+	r.networks(rec, p)
 }
 
 // Pool returns a pool, made with those it is nested in.

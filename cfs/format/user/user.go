@@ -4,7 +4,7 @@
 //	user:alice@pve:1:0:Alice::alice@example.org:::
 //	token:alice@pve!ci:0:1::
 //	group:admins:alice@pve:the team:
-//	pool:web:front ends:100,101:local:
+//	pool:web:front ends:100,101:local:vnet/office/lan:
 //	role:Operator:VM.Audit,VM.PowerMgmt:
 //	acl:1:/pool/web:@admins,alice@pve!ci:Operator:
 //

@@ -30,7 +30,13 @@ type entry struct {
 	fields []string // the first is the name, except in access control lists
 }
 
-func (e entry) text() string { return e.kind + ":" + strings.Join(e.fields, ":") + ":" }
+// text returns the line. A pool gets the field for its networks only if it has some.
+func (e entry) text() string {
+	if e.kind == "pool" && len(e.fields) == networksField+1 && e.fields[networksField] == "" {
+		e.fields = e.fields[:networksField]
+	}
+	return e.kind + ":" + strings.Join(e.fields, ":") + ":"
+}
 
 // entries returns all lines but those of access control lists, in the parts that
 // an empty line ends: users with their tokens, groups, pools, roles.
@@ -55,7 +61,7 @@ func (c *Config) entries() (parts [4][]entry) {
 		for _, vmid := range slices.Sorted(maps.Keys(p.VMs)) {
 			vms = append(vms, strconv.Itoa(vmid))
 		}
-		put(2, "pool", name, text.Encode(p.Comment), strings.Join(vms, ","), join(p.Storages))
+		put(2, "pool", name, text.Encode(p.Comment), strings.Join(vms, ","), join(p.Storages), join(p.Networks))
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Roles)) {
 		put(3, "role", name, join(c.Roles[name]))

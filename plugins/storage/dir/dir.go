@@ -133,7 +133,7 @@ func ensureDir(ctx context.Context, path string, mkdir func(string) error) error
 // tell a file's type, and creates those that are missing.
 func subdirs(ctx context.Context, c *storage.Config, create bool) error {
 	taken := map[string]string{}
-	for _, content := range c.Content() {
+	for _, content := range c.Content().General() {
 		if content == storage.Rootdir {
 			content = storage.Images // root directories are images too
 		}
@@ -219,14 +219,15 @@ func (Plugin) Status(_ context.Context, c *storage.Config) (storage.Status, erro
 // Damage reports a storage that takes no writes. It stays active, so that its volumes can be copied off.
 func (Plugin) Damage(_ context.Context, c *storage.Config) (string, error) {
 	content, use := storage.Images, mounts.Writes
-	if c.Keeps(content) != nil {
+	if !c.Content().HasGuests() {
 		content, use = storage.Backup, mounts.WritesUnlessRO
 	}
 	path, err := c.Subdir(content)
 	if err != nil {
 		return "", err
 	}
-	if exit, _ := c.Exit(path); exit != "" || c.Keeps(content) != nil { // another file system may hang
+	isWritten := c.Content().HasGuests() || c.Content().Has(storage.Backup)
+	if exit, _ := c.Exit(path); exit != "" || !isWritten { // another file system may hang
 		path, use = c.Path(), mounts.Reads
 	}
 	return mounts.Read().WhyUnwritable(path, use), nil

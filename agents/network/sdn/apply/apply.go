@@ -21,16 +21,13 @@ import (
 	"etcpve/cfs/layout/draft"
 )
 
-// clusterLock keeps two changes of the SDN files from running at the same time. The name is that of Proxmox VE.
-const clusterLock = "domain-sdn"
-
 // ErrLocked refuses a caller who lacks the token of the lock.
 var ErrLocked = errors.New("invalid lock token provided! The SDN configuration is locked; 'pvesh delete /cluster/sdn/lock --force 1' breaks the lock")
 
 // WithToken runs a change of the SDN files, unless they are locked with another token. What a
 // zone or VNet that it deletes for good has in other files is deleted too.
 func WithToken(ctx context.Context, tree, token string, change func(context.Context) error) error {
-	return lock.With(ctx, tree, clusterLock, func(ctx context.Context) error {
+	return lock.With(ctx, tree, sdn.ClusterLock, func(ctx context.Context) error {
 		held, err := view.Dir(tree).Text(sdn.LockFile)
 		if held = strings.TrimSpace(held); held != "" && subtle.ConstantTimeCompare([]byte(held), []byte(token)) != 1 {
 			return ErrLocked

@@ -18,9 +18,9 @@ import (
 	"etcpve/cfs/layout/draft"
 )
 
-// removingLeftovers runs a change of the SDN files. Then it deletes the ACL entries and firewall
-// files of the zones and VNets that are no longer saved nor applied, so that a later one of the
-// same name inherits nothing.
+// removingLeftovers runs a change of the SDN files. Then it deletes the ACL entries, places in pools
+// and firewall files of the zones and VNets that are no longer saved nor applied, so that a later
+// one of the same name inherits nothing.
 func removingLeftovers(ctx context.Context, tree string, change func(context.Context) error) error {
 	v := view.Dir(tree)
 	before, unreadable := readOwners(v)
@@ -104,6 +104,17 @@ func (o owners) removeLeftovers(ctx context.Context, tree string) error {
 			}
 			return false
 		})
-		return d.String(), nil
+		return user.Edit(d.String(), o.leavePools)
 	})
+}
+
+func (o owners) leavePools(c *user.Config) error {
+	for _, p := range c.Pools {
+		for _, n := range p.VNets() {
+			if o.aclPaths[n.VNetPath()] {
+				delete(p.Networks, n.String())
+			}
+		}
+	}
+	return nil
 }

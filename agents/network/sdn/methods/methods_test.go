@@ -253,7 +253,8 @@ func TestAZoneUsesOnlyServersThatItsAdministratorMayUse(t *testing.T) {
 
 func TestPermissionsAndRulesGoWithTheirVNet(t *testing.T) {
 	const other, ofZone, ofVNet = "acl:1:/sdn/zones/z10:ann@pve:PVESDNUser:\n", "acl:1:/sdn/zones/z1:ann@pve:PVESDNUser:\n", "acl:1:/sdn/zones/z1/v1/5:ann@pve:PVESDNAdmin:\n"
-	a := serve(t, other+ofZone+ofVNet)
+	const pool, poolWithout = "pool:web::::vnet/z1/v1/*,vnet/z10/v1:\n", "pool:web::::vnet/z10/v1:\n"
+	a := serve(t, pool+other+ofZone+ofVNet)
 	a.Put(sdn.ZonesFile, "simple: z1\n")
 	a.Put(sdn.VNetsFile, "vnet: v1\n\tzone z1\n\talias Büro 网络\n")
 	a.Put("sdn/firewall/v1.fw", "[OPTIONS]\nenable: 1\n")
@@ -269,9 +270,9 @@ func TestPermissionsAndRulesGoWithTheirVNet(t *testing.T) {
 		a.Must(apply.WithToken(t.Context(), a.Dir, "", func(context.Context) error { a.commit(); return nil }))
 	}
 	a.call("DELETE", "/vnets/v1", nil)
-	want("the deletion is pending", other+ofZone+ofVNet, true)
+	want("the deletion is pending", pool+other+ofZone+ofVNet, true)
 	commit()
-	want("it is applied", other+ofZone, false)
+	want("it is applied", poolWithout+other+ofZone, false)
 	a.call("DELETE", "/zones/z1", nil)
 	commit()
 	want("the zone is deleted", other, false)

@@ -1,6 +1,8 @@
 package nodemethods
 
 import (
+	"slices"
+
 	"etcpve/agents/kit/method"
 	"etcpve/agents/network/sdn/generate"
 	"etcpve/agents/network/sdn/status"
@@ -44,16 +46,25 @@ func (d Domain) Resources(c *method.Call, nodes []string) (all []method.Record) 
 	return all
 }
 
-// VNets returns the entries of /nodes/{node}/network for the node's VNets that the caller may use.
+// VNets returns the entries of /nodes/{node}/network for the node's VNets that the caller may use, if only with one tag.
 // Those of a zone of type bridge are left out, because they are interfaces of the node.
 func (d Domain) VNets(c *method.Call) (all []method.Record, err error) {
 	a, err := d.applied()
 	if err != nil {
 		return nil, err
 	}
+	users, err := d.view.Users()
+	if err != nil {
+		return nil, err
+	}
+	tagPaths := users.TagPaths()
+	isUsable := func(path string) bool { return c.Can(path, "SDN.Audit", "SDN.Use", "SDN.Allocate") }
 	for _, v := range a.VNets {
 		z, ok := a.Zone(v.Zone)
-		if !ok || !z.IsOn(d.node) || z.Type == "bridge" || !c.Can(sdn.VNetPath(z.ID, v.ID), "SDN.Audit", "SDN.Use", "SDN.Allocate") {
+		if !ok || !z.IsOn(d.node) || z.Type == "bridge" {
+			continue
+		}
+		if path := sdn.VNetPath(z.ID, v.ID); !isUsable(path) && !slices.ContainsFunc(tagPaths[path], isUsable) {
 			continue
 		}
 		r := method.Record{"iface": v.ID, "type": "vnet", "active": 1}

@@ -69,6 +69,12 @@ func TestAUserSeesOnlyTheirZone(t *testing.T) {
 	if got, want := show(d.VNets(call())), `[{"active":1,"iface":"aa","type":"vnet"},{"active":1,"iface":"bb","type":"vnet"}]`; got != want {
 		t.Errorf("got the interfaces %s, want %s", got, want)
 	}
+	if err := os.WriteFile(filepath.Join(tree, "user.cfg"), []byte("pool:web::::vnet/other/cc/5:\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := show(d.VNets(&method.Call{Rights: auditor("/sdn/zones/other/cc/5")})), `[{"active":1,"iface":"cc","type":"vnet"}]`; got != want {
+		t.Errorf("with a right on one tag, got the interfaces %s, want %s", got, want)
+	}
 	var got []any
 	for _, r := range d.Resources(call(), []string{"n1", "n2"}) {
 		got = append(got, r["id"], r["status"])

@@ -24,6 +24,7 @@ import (
 	"etcpve/agents/qemu/node"
 	"etcpve/agents/qemu/prepare/tpm"
 	"etcpve/agents/storage"
+	"etcpve/cfs/format/contenttype"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/tasks"
 )
@@ -244,17 +245,20 @@ func StateStorage(c storage.Catalog, config *guest.Config) (string, error) {
 		}
 		s, _, err := c.Find(id)
 		switch {
-		case err != nil || s.Keeps(storage.Images) != nil || !s.MakesDevices():
+		case err != nil || s.Keeps(contenttype.VMState) != nil || !s.MakesDevices():
 		case s.Shared():
 			return id, nil
 		case own == "":
 			own = id
 		}
 	}
-	if own == "" {
-		own = "local"
+	if own != "" {
+		return own, nil
 	}
-	return own, nil
+	if s, _, err := c.Find("local"); err != nil || s.Keeps(contenttype.VMState) != nil {
+		return "", errors.New("neither the storages of the VM's disks nor 'local' take its saved memory; set vmstatestorage to a storage with the content type images or vm-state")
+	}
+	return "local", nil
 }
 
 // Begin begins to save the state of a machine into a volume.

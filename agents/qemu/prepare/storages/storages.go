@@ -14,6 +14,7 @@ import (
 
 	"etcpve/agents/qemu/machine/blockdev"
 	"etcpve/agents/storage"
+	"etcpve/cfs/format/contenttype"
 	"etcpve/cfs/format/guest"
 )
 
@@ -33,8 +34,9 @@ func (r Resolver) Resolve(ctx context.Context, id string) (blockdev.Volume, erro
 	if err != nil {
 		return blockdev.Volume{}, err
 	}
-	if _, given := at.Config.Values["content"]; given {
-		if err := at.Config.Keeps(at.Volume.Content); err != nil {
+	content := contenttype.OfVolume(at.Volume.Content, id)
+	if _, given := at.Config.Values["content"]; given && content != contenttype.VMState { // saved memory is loaded wherever it is
+		if err := at.Config.Keeps(content); err != nil {
 			return blockdev.Volume{}, err
 		}
 	}

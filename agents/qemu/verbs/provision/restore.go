@@ -17,6 +17,7 @@ import (
 	"etcpve/agents/qemu/node"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/space"
+	"etcpve/cfs/format/contenttype"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
@@ -210,7 +211,7 @@ func (j Work) restoreVolume(ctx context.Context, d guest.BackupDrive, bytes int6
 	id := j.restoreStorage(d)
 	s, plugin, err := j.Catalog.Find(id)
 	if err == nil {
-		err = s.Keeps(storage.Images)
+		err = s.Keeps(contenttype.VMVolume)
 	}
 	if err != nil {
 		return "", err

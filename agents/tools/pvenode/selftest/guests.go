@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"etcpve/agents/storage"
+	"etcpve/cfs/format/contenttype"
 	"etcpve/cfs/format/view"
 )
 
@@ -70,7 +71,7 @@ func (t *test) storages(ctx context.Context) {
 		if takesDisks(s) && t.try(ctx, "storage "+s.ID, func(ctx context.Context) (string, error) { return t.diskStorage(ctx, s) }) {
 			t.working = append(t.working, s)
 		}
-		if slices.Contains(s.Content(), storage.Rootdir) {
+		if s.Content().Has(storage.Rootdir) {
 			t.try(ctx, "containers on "+s.ID, func(ctx context.Context) (string, error) { return t.containerStorage(ctx, s) })
 		}
 	}
@@ -81,7 +82,7 @@ func (t *test) storages(ctx context.Context) {
 			t.report(skipped, "backups on "+s.ID, "no storage for VM disks works")
 		case slices.Contains(s.Content(), storage.Backup):
 			t.try(ctx, "backups on "+s.ID, func(ctx context.Context) (string, error) { return t.backupStorage(ctx, s) })
-		case !takesDisks(s) && !slices.Contains(s.Content(), storage.Rootdir):
+		case !takesDisks(s) && !s.Content().Has(storage.Rootdir):
 			t.report(skipped, "storage "+s.ID, "it takes neither new disks of guests nor backups")
 		}
 	}
@@ -89,7 +90,7 @@ func (t *test) storages(ctx context.Context) {
 
 // takesDisks leaves out the LUNs of an iSCSI target, which have their owners' data.
 func takesDisks(s *storage.Config) bool {
-	return slices.Contains(s.Content(), storage.Images) && s.Type != "iscsi" && s.Type != "iscsidirect"
+	return s.Content().Has(contenttype.VMVolume) && s.Type != "iscsi" && s.Type != "iscsidirect"
 }
 
 func (t *test) diskStorage(ctx context.Context, s *storage.Config) (text string, err error) {

@@ -5,7 +5,7 @@ import { useContext, useEffect, useState } from "preact/hooks";
 import { ask, fill, type Item, type Values } from "../api";
 import { bytes } from "../numbers";
 import type { Property } from "../schema";
-import { isGuest, nameOf, type Resource, serviceID, snapshot, useStore } from "../store";
+import { allows, isGuest, nameOf, type Resource, serviceID, snapshot, useStore } from "../store";
 import { t, valueName, word } from "../texts";
 
 export type Choice = { value: string; text: string };
@@ -28,7 +28,7 @@ const nodes = (all: Resource[]) => all.filter((r) => r.type === "node").map((r) 
 
 /** The storages that fit a subject, each once, with their usage. The rest is not all free: a file system reserves some. */
 export function storagesFor(all: Resource[], { node, content }: Subject): Choice[] {
-	const fit = all.filter((r) => r.type === "storage" && (!node || r.node === node) && (!content || r.content?.includes(content)));
+	const fit = all.filter((r) => r.type === "storage" && (!node || r.node === node) && (!content || allows(r.content, content)));
 	return [...new Map(fit.map((s) => [s.storage, s])).values()].map((s) =>
 		choice(nameOf(s), node && s.maxdisk ? t("usedSpace", bytes(s.disk), bytes(s.maxdisk)) : ""),
 	);
@@ -80,9 +80,13 @@ const sourceOf = (name: string, rule: Property) =>
 /** Whether a parameter can have a value that the cluster does not list. */
 export const isTypable = (name: string) => /(^|\.)bridge$|^cpu\.cputype$|^machine\.type$/.test(name);
 
+/** The parameters whose storage must take another kind of content than the others in their form. */
+const ownContent: Record<string, string> = { vmstatestorage: "vm-state", statestorage: "vm-state", "fleecing.storage": "vm-vol" };
+
 /** The choices for a parameter; undefined where anything can be typed. */
 export function useChoices(name: string, rule: Property): Choice[] | undefined {
-	const subject = useContext(FormSubject);
+	const form = useContext(FormSubject);
+	const subject = { ...form, content: ownContent[name] ?? form.content };
 	const key = sourceOf(name, rule);
 	const all = useStore((s) => stored[key] && s.resources);
 	const [found, set] = useState<Choice[] | undefined>(fetched[key] && []);

@@ -9,6 +9,8 @@ import { useLoad } from "./load";
 export type Volume = {
 	volid: string;
 	content: string;
+	/** The specific content type of a guest's volume. */
+	vtype?: string;
 	size: number;
 	ctime?: number;
 	notes?: string;

@@ -48,7 +48,7 @@ function drives(found: Metadata, storage: string, bus: string, boot: string) {
 export async function importGuest(s: Resource, v: Volume) {
 	const metadata = fill("/nodes/{node}/storage/{storage}/import-metadata", s);
 	const [found, vmid] = await Promise.all([ask<Metadata>("GET", metadata, { volume: v.volid }), ask("GET", "/cluster/nextid")]);
-	const firstStorage = storagesFor(snapshot().resources ?? [], { node: s.node, content: "images" })[0]?.value;
+	const firstStorage = storagesFor(snapshot().resources ?? [], { node: s.node, content: "vm-vol" })[0]?.value;
 	const networkOf = (card: string) => found.networks?.[card] ?? "";
 	const networks = [...new Set(Object.keys(found.net ?? {}).map(networkOf))];
 	const fieldOf = (network: string) => `bridge${networks.indexOf(network) || ""}`;
@@ -69,7 +69,7 @@ export async function importGuest(s: Resource, v: Volume) {
 			diskBus: { optional: 1, enum: ["sata", "scsi", "virtio", "ide"] },
 			...Object.fromEntries(networks.map((network) => [fieldOf(network), { optional: 1, format: "bridge" }])),
 		},
-		content: "images",
+		content: "vm-vol",
 		begin: Object.fromEntries(Object.entries({ ...found["create-args"], vmid, diskStorage: firstStorage }).map(([key, value]) => [key, textOf(value)])),
 		prepare: ({ diskStorage, diskBus, ...values }) => {
 			const { all, boot } = drives(found, textOf(diskStorage), textOf(diskBus), textOf(values.boot));

@@ -3,7 +3,7 @@
 import { ask, fill, type Item } from "../api";
 import { choice } from "../parts/choices";
 import { useLoad } from "../parts/load";
-import { Register, type Row } from "../parts/register";
+import { display, Register, type Row } from "../parts/register";
 import type { Properties, Property } from "../schema";
 import { tell } from "../store";
 import { type Text, t } from "../texts";
@@ -38,7 +38,8 @@ export function Notifications() {
 				id="name"
 				needs="Mapping.Modify"
 				columns={["name", "target", "match-severity", "disable", "comment"]}
-				fields={["name", "target", "match-severity", "match-field", "match-calendar", "disable", "comment"]}
+				cells={{ "match-severity": (m) => (m.expression ? t("byExpression") : display("match-severity", m["match-severity"])) }}
+				fields={["name", "target", "match-severity", "match-field", "match-calendar", "expression", "disable", "comment"]}
 				form={{ labels: { target: t("to") }, choices: { target } }}
 			/>
 			{targets.map(({ name, type, fields, rules }) => (

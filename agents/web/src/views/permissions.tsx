@@ -132,6 +132,7 @@ export function Tokens({ userid }: { userid: string }) {
 			columns={keys}
 			fields={keys}
 			add={{ method: `POST ${list}/{tokenid}`, done: reveal }}
+			edit={{ fields: [...keys, "regenerate"], done: (answer) => (answer as Row).value && reveal(answer) }}
 		/>
 	);
 }

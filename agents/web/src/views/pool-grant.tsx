@@ -61,6 +61,6 @@ export async function givePool() {
 	const list = (path: string) => ask<Typed[]>("GET", path);
 	const [users, groups, pools, network] = await Promise.all([list("/access/users"), list("/access/groups"), list("/pools"), networks()]);
 	const who = [...users.filter((u) => u.userid !== "root@pam").map((u) => choice(u.userid ?? "")), ...groups.map((g) => choice(`@${g.groupid}`, t("group")))];
-	const storages = storagesFor(snapshot().resources?.filter((s) => /images|rootdir|iso|vztmpl|import/.test(s.content ?? "")) ?? [], {});
+	const storages = storagesFor(snapshot().resources?.filter((s) => /images|rootdir|vm-|ct-vol|iso|vztmpl|import/.test(s.content ?? "")) ?? [], {});
 	show((close) => <PoolGrant choices={{ who, storages, network }} pools={pools} close={close} />);
 }

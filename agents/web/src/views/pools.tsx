@@ -30,13 +30,13 @@ export const Pools = () => (
 
 export function PoolMembers({ of }: { of: Resource }) {
 	const poolid = of.pool;
-	const describe = ({ vmid, storage }: Row) => (vmid ? guestName(vmid) : textOf(storage));
-	const remove = ({ vmid, storage }: Row) =>
+	const describe = ({ vmid, storage, network }: Row) => (vmid ? guestName(vmid) : textOf(storage ?? network));
+	const remove = ({ vmid, storage, network }: Row) =>
 		sure({
-			to: `${poolid}: ${describe({ vmid, storage })}`,
+			to: `${poolid}: ${describe({ vmid, storage, network })}`,
 			name: t("remove"),
 			text: t("leavesPool"),
-			call: ["PUT", "/pools", { poolid, delete: 1, [vmid ? "vms" : "storage"]: textOf(vmid ?? storage) }],
+			call: ["PUT", "/pools", { poolid, delete: 1, [vmid ? "vms" : storage ? "storage" : "network"]: textOf(vmid ?? storage ?? network) }],
 		});
 	return (
 		<Register
@@ -50,7 +50,7 @@ export function PoolMembers({ of }: { of: Resource }) {
 			needs="Pool.Allocate"
 			columns={["name", "type", "node"]}
 			cells={{ name: (member) => <b>{describe(member)}</b>, type: (member) => word(textOf(member.type)) }}
-			fields={["vms", "storage", "allow-move"]}
+			fields={["vms", "storage", "network", "allow-move"]}
 			add={{ method: "PUT /pools", fixed: { poolid }, brief: true, wide: true }}
 			edit={false}
 			remove={remove}

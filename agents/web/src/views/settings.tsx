@@ -62,7 +62,7 @@ export const Settings = () => (
 			at="/cluster/options"
 			file="datacenter.cfg"
 			needs="Sys.Modify"
-			fields={["email_from", "http_proxy", "mac_prefix", "max_workers", "migration", "ha", "next-id", "trash-days"]}
+			fields={["email_from", "http_proxy", "mac_prefix", "max_workers", "migration", "ha", "next-id", "token-policy", "trash-days"]}
 			form={{ rules: { "consent-text": { description: t("consentHelp") } } }}
 		/>
 		<TagColours />

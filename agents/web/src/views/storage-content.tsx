@@ -86,7 +86,7 @@ export function StorageContent({ of: s }: { of: Resource }) {
 					head: t("content"),
 					cell: (v) => (
 						<>
-							{word(v.content)}
+							{word(v.vtype === "vm-state" ? v.vtype : v.content)}
 							{!!v.vmid && ": "}
 							<span class="unbroken">{guestName(v)}</span>
 						</>
@@ -136,7 +136,7 @@ export function StorageContent({ of: s }: { of: Resource }) {
 			</div>
 			<Table
 				label={t("content")}
-				rows={data?.filter((v) => (!kind || v.content === kind) && `${v.volid} ${v.notes ?? ""}`.includes(words))}
+				rows={data?.filter((v) => (!kind || v.content === kind || v.vtype === kind) && `${v.volid} ${v.notes ?? ""}`.includes(words))}
 				failure={failure}
 				columns={columns}
 				id={(v) => v.volid}
