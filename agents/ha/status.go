@@ -221,8 +221,8 @@ func (c *Command) UnmarshalJSON(text []byte) error {
 	if err := json.Unmarshal(text, &words); err != nil {
 		return fmt.Errorf("queued command: %w", err)
 	}
-	if len(words) != 2 {
-		return fmt.Errorf("queued HA command: it has %d words, expected 2", len(words))
+	if len(words) != 2 && len(words) != 3 { // Proxmox VE 9.3 appends a migration's options, which HA chooses itself here
+		return fmt.Errorf("queued HA command: it has %d words, expected 2 or 3", len(words))
 	}
 	c.Verb, c.Argument = fmt.Sprint(words[0]), fmt.Sprint(words[1])
 	return nil

@@ -106,3 +106,13 @@ func TestAGuardUpdatesItsWatchdogOnlyWhileItHasTheLock(t *testing.T) {
 		t.Errorf("%q", lines)
 	}
 }
+
+func TestAQueuedMigrationWithOptionsIsRead(t *testing.T) {
+	for _, options := range []string{"null", `{"skip-config-check":1}`} {
+		var s Service
+		err := json.Unmarshal([]byte(`{"state":"started","node":"n1","cmd":["migrate","n2",`+options+`],"migrate-options":{}}`), &s)
+		if err != nil || s.Command.Verb != "migrate" || s.Command.Argument != "n2" {
+			t.Errorf("with the options %s: got %+v, %v; want a migration to n2", options, s.Command, err)
+		}
+	}
+}

@@ -75,6 +75,9 @@ func (j transfer) plan(ctx context.Context) (*Plan, error) {
 	if err == nil {
 		err = members.Online(p.Target)
 	}
+	if err == nil && !j.Bool(tasks.SkipConfigCheck) {
+		err = checkTargetReads(p.Config, members.Members, p.Target)
+	}
 	if err != nil {
 		return nil, err
 	}

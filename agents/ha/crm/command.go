@@ -1,6 +1,7 @@
 package crm
 
 import (
+	"encoding/json"
 	"slices"
 	"strconv"
 	"strings"
@@ -43,10 +44,19 @@ func hasDisarmMode(o order) bool {
 	return o.args[0] == string(ha.DisarmFreeze) || o.args[0] == string(ha.DisarmIgnore)
 }
 
+// wordsOf splits a command. Proxmox VE 9.3 writes a migration with options as JSON; HA chooses those itself here.
+func wordsOf(line string) []string {
+	var motion struct{ Task, SID, Node string }
+	if json.Unmarshal([]byte(line), &motion) == nil && motion.Task != "" {
+		return []string{motion.Task, motion.SID, motion.Node}
+	}
+	return strings.Fields(line)
+}
+
 // obey carries out all queued commands.
 func (r *round) obey() {
 	for _, line := range r.view.Commands {
-		words := strings.Fields(line)
+		words := wordsOf(line)
 		if len(words) == 0 {
 			continue
 		}

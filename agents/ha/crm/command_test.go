@@ -20,3 +20,14 @@ func TestAnOrderForAServiceThatIsStartingIsCarriedOut(t *testing.T) {
 		}
 	}
 }
+
+func TestAMigrationInJSONIsObeyed(t *testing.T) {
+	w := newWorld(3, ha.DefaultSettings)
+	w.add("vm:1", "n1", nil)
+	w.rounds(2)
+	w.Commands = []string{`{"node":"n2","options":{"with-conntrack-state":1},"sid":"vm:1","task":"migrate"}`}
+	_, out := w.memory.Round(w.View, w)
+	if s := out.Status.Services["vm:1"]; s.State != ha.Migrate || s.Target != "n2" {
+		t.Errorf("got %+v, want a migration to n2", s)
+	}
+}

@@ -41,6 +41,7 @@ func (n *scene) askAgent(command string, result any) error {
 func TestTheGuestsClockIsSetWhenItContinues(t *testing.T) {
 	system.Test(t)
 	n := newVMWithAgent(t, "1,sync-time-on-resume=1")
+	n.shell(100, "mkdir -p /sbin; ln -sf $(which busybox) /sbin/hwclock; echo lin''ked", "linked") // the agent needs it to set the time
 	check := func(what string, wantSet bool, do func()) {
 		t.Helper()
 		n.shell(100, "date -s 2001-01-01 && echo ske''wed", "skewed")
