@@ -71,12 +71,13 @@ if s:format ==# 'datacenter.cfg'
   syntax match etcpveKey "^\%(bwlimit\|consent-text\|console\|crs\|description\|email_from\|fencing\|firewall-rule-pos
         \\|ha\|ha-lease\|http_proxy\|keyboard\|language\|location\|mac_prefix\|max_workers
         \\|migration\|migration_unsecure\|next-id\|notify\|registered-tags\|replication\|require-kvm\|restore-power
-        \\|sdn-apply\|tag-style\|trash-days\|u2f\|user-tag-access\|webauthn\)\ze:"
-  syntax match etcpveOption "[ \t,;]\@1<=\%(allow-subdomains\|appid\|case-sensitive\|clone\|color-map\|default\|fencing\|ha
-        \\|ha-auto-rebalance\|ha-auto-rebalance-hold-duration\|ha-auto-rebalance-margin\|ha-auto-rebalance-method\|ha-auto-rebalance-threshold\|ha-rebalance-on-start\|id\|latitude
-        \\|longitude\|lower\|migration\|move\|name\|network\|ordering\|origin
-        \\|package-updates\|replication\|restore\|rp\|shape\|shutdown_policy\|target-fencing\|target-package-updates
-        \\|target-replication\|type\|upper\|user-allow\|user-allow-list\)\ze="
+        \\|sdn-apply\|tag-style\|token-policy\|trash-days\|u2f\|user-tag-access\|webauthn\)\ze:"
+  syntax match etcpveOption "[ \t,;]\@1<=\%(allow-extension-on-regenerate\|allow-subdomains\|appid\|case-sensitive\|clone\|color-map\|default\|default-to-max-lifetime
+        \\|disallow-expiry-extension\|fencing\|ha\|ha-auto-rebalance\|ha-auto-rebalance-hold-duration\|ha-auto-rebalance-margin\|ha-auto-rebalance-method\|ha-auto-rebalance-threshold
+        \\|ha-rebalance-on-start\|id\|latitude\|longitude\|lower\|max-lifetime\|migration\|move
+        \\|name\|network\|ordering\|origin\|package-updates\|replication\|require-expiry\|require-privilege-separation
+        \\|restore\|rp\|shape\|shutdown_policy\|target-fencing\|target-package-updates\|target-replication\|type
+        \\|upper\|user-allow\|user-allow-list\)\ze="
 endif
 
 if s:format ==# 'gitops.cfg'
@@ -277,9 +278,9 @@ endif
 
 if s:format ==# 'notifications.cfg'
   syntax match etcpveUnknown "^\s\+[[:alnum:]_.-]\+\ze\%(\s\|$\)"
-  syntax match etcpveKey "^\s\+\%(author\|body\|comment\|disable\|from-address\|header\|invert-match\|mailto
-        \\|mailto-user\|match-calendar\|match-field\|match-severity\|method\|mode\|origin\|port
-        \\|server\|target\|url\|username\)\ze\%(\s\|$\)"
+  syntax match etcpveKey "^\s\+\%(author\|body\|comment\|disable\|expression\|from-address\|header\|invert-match
+        \\|mailto\|mailto-user\|match-calendar\|match-field\|match-severity\|method\|mode\|origin
+        \\|port\|server\|target\|url\|username\)\ze\%(\s\|$\)"
   syntax match etcpveUnknown "^[^[:space:]#:]\+:"
   syntax match etcpveSection "^\%(gotify\|matcher\|sendmail\|smtp\|webhook\):.*"
 endif
