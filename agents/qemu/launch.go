@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/pcilayout"
 	"etcpve/agents/kit/replica"
 	"etcpve/agents/qemu/live/hotplug"
 	"etcpve/agents/qemu/live/record"
@@ -120,7 +122,10 @@ func (a *Agent) build(ctx context.Context, vmid uint32, d Desired, from state.Re
 	if err != nil {
 		return command, "", err
 	}
-	g := a.guestOf(ctx, vmid, from.On(d.Config))
+	g, err := a.laidOut(ctx, vmid, from.On(d.Config))
+	if err != nil {
+		return command, "", err
+	}
 	g.PCI, g.Resumes = devices, from.Waits()
 	command, err = cmdline.Build(g, facts)
 	command.Args = from.Arguments(command.Args)
@@ -130,6 +135,13 @@ func (a *Agent) build(ctx context.Context, vmid uint32, d Desired, from state.Re
 // failStart ends a QEMU that came up but cannot be what it should be.
 func (a *Agent) failStart(ctx context.Context, vmid uint32, action Action, err error) error {
 	return errors.Join(err, a.reap(ctx, vmid, action))
+}
+
+// laidOut is guestOf with the VM's PCI layout, as every command line and every device needs it.
+func (a *Agent) laidOut(ctx context.Context, vmid uint32, c cmdline.Config) (g cmdline.Guest, err error) {
+	c = maps.Clone(c)
+	c[pcilayout.Key], err = pcilayout.Of(a.Tree, vmid, c[pcilayout.Key])
+	return a.guestOf(ctx, vmid, c), err
 }
 
 // guestOf binds a configuration to the node's volumes.

@@ -55,8 +55,11 @@ func (a *Agent) inEffect(ctx context.Context, vmid uint32, desired cmdline.Confi
 	if r.ProxmoxMachine != "" {
 		config = state.Resumption{Machine: r.ProxmoxMachine, Arrives: true}.On(config)
 	}
-	h, err = a.hostWith(r.Accel, config)
-	return a.guestOf(ctx, vmid, config), h, err
+	if h, err = a.hostWith(r.Accel, config); err != nil {
+		return g, h, err
+	}
+	g, err = a.laidOut(ctx, vmid, config)
+	return g, h, err
 }
 
 // share gives a VM that runs its share of the node's CPUs.

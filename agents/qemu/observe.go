@@ -10,6 +10,7 @@ import (
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/readiness"
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/pcilayout"
 	"etcpve/agents/qemu/live/hold"
 	"etcpve/agents/qemu/live/hotplug/apply"
 	"etcpve/agents/qemu/live/monitor"
@@ -32,6 +33,8 @@ type State struct {
 	Now       time.Time
 
 	HasBackup, IsHalted bool // somebody has that hold
+
+	HasLegacyLayout bool // and that makes a difference
 
 	Request  power.Request
 	Orphan   bool     // Record has a process that the record on disk lacks
@@ -72,7 +75,7 @@ func (a *Agent) Observe(ctx context.Context, key string, d Desired) (State, erro
 	}
 	request, e1 := a.observeRequest(d)
 	s, e2 := a.observeProcess(ctx, vmid)
-	s.Request = request
+	s.Request, s.HasLegacyLayout = request, a.hasLegacyLayout(d)
 	s.HasBackup, s.IsHalted = a.holds().Has(hold.Backup, vmid), a.holds().Has(hold.Halt, vmid)
 	s.Problems = append(a.unusableStorages(d), a.appends.Warnings(vmid, a.confPath(vmid), d.Text, d.file)...)
 	s.Problems = append(s.Problems, a.firmwareWarnings(d, s)...)
@@ -83,6 +86,14 @@ func (a *Agent) Observe(ctx context.Context, key string, d Desired) (State, erro
 		s.Findings = a.Readiness.Check(ctx, d.inputs, s.alive(), s.Record.Config, request.Power)
 	}
 	return s, errors.Join(e1, e2)
+}
+
+func (a *Agent) hasLegacyLayout(d Desired) bool {
+	if d.file == nil || !pcilayout.Matters(d.file.Main) {
+		return false
+	}
+	name, err := pcilayout.Of(a.Tree, d.VMID, d.Config[pcilayout.Key])
+	return err == nil && name == pcilayout.Legacy // a start reports the error
 }
 
 // Track remembers the text of the configuration, and has the holder record checked.

@@ -29,6 +29,7 @@ import (
 	"etcpve/agents/guest/power/tasklist"
 	"etcpve/agents/guest/readiness"
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/pcilayout"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/network/sdn/guestport"
 	"etcpve/agents/qemu/live/bitmaps"
@@ -249,6 +250,9 @@ func (a *Agent) Report(key string, d Desired, o State, err error) reconcile.Repo
 		warnings = o.Record.AllWarnings()
 		r.Lines = append(r.Lines, reconcile.Line{Key: "pid", Value: strconv.Itoa(o.Record.Process.PID)},
 			reconcile.Line{Key: "accel", Value: o.Record.Accel}, reconcile.Line{Key: "confinement", Value: confinementOf(o.Record)})
+	}
+	if o.HasLegacyLayout {
+		r.Lines = append(r.Lines, reconcile.Line{Key: pcilayout.Key, Value: pcilayout.Legacy})
 	}
 	if o.Record.Crash != "" {
 		r.Lines = append(r.Lines, reconcile.Line{Key: "reason", Value: o.Record.Crash})

@@ -31,7 +31,11 @@ func (a *Agent) Command(ctx context.Context, vmid uint32, snapshot string) (cmdl
 	if err != nil {
 		return cmdline.Command{}, a.at(d, err)
 	}
-	command, err := cmdline.Build(a.guestOf(ctx, vmid, d.Config), facts)
+	g, err := a.laidOut(ctx, vmid, d.Config)
+	if err != nil {
+		return cmdline.Command{}, a.at(d, err)
+	}
+	command, err := cmdline.Build(g, facts)
 	if err != nil {
 		return cmdline.Command{}, a.at(d, err)
 	}

@@ -315,7 +315,7 @@ var notes = []string{"comment", "description"}
 
 func TestOptionsWithoutEffectGiveAWarning(t *testing.T) {
 	for name, c := range map[string]struct{ text, want string }{
-		example:           {"autostart: 1\nnet0: virtio,host-tunnel=1\nnet1: virtio,host-tunnel=0\n", "autostart net0"},
+		example:           {"autostart: 1\nnet0: virtio,host-tunnel=1\nnet1: virtio,host-tunnel=0\n", "autostart"},
 		"datacenter.cfg":  {"migration: type=insecure\nconsole: html5\nlanguage: de\n", "migration language"},
 		"storage.cfg":     {"esxi: old\n\tserver old.example\n\tusername root\n\tskip-cert-verification\n", "skip-cert-verification"},
 		"nodes/n1/config": {"location: latitude=1,longitude=2\n", "location"},

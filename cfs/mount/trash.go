@@ -10,6 +10,7 @@ import (
 
 	"etcpve/cfs/command"
 	"etcpve/cfs/format/clusterlog"
+	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/quota"
 	"etcpve/cfs/format/trash"
 	"etcpve/cfs/format/user"
@@ -91,7 +92,11 @@ type trashing struct {
 }
 
 func (t *trashing) bin() trash.Bin {
-	return trash.Bin{View: view.New(t.cfg.Tree.FS()), Files: t, History: virtual.LastContents(t.cfg.History), Warn: t.warn, Batched: t.isStaged}
+	return trash.Bin{View: view.New(t.cfg.Tree.FS()), Files: t, History: virtual.LastContents(t.cfg.History), Warn: t.warn, Members: t.members, Batched: t.isStaged}
+}
+
+func (t *trashing) members() (members.Members, error) {
+	return members.Parse(virtual.Members(t.cfg.Node, t.cluster()))
 }
 
 func (t *trashing) author() trash.Author {

@@ -77,7 +77,7 @@ func (m *Mount) renderVersion(uint32) []byte {
 	return virtual.Versions(m.cfg.Node, m.start.Unix(), m.cluster().Change, m.cfg.Tree.GuestsVersion(), m.cfg.Tree.Counters(), m.cfg.Status.List(status.KV))
 }
 
-func (m *Mount) cluster() virtual.Cluster {
+func (m *rules) cluster() virtual.Cluster {
 	if m.cfg.Cluster == nil {
 		return virtual.Cluster{}
 	}

@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/guest/edit"
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
+	"etcpve/agents/kit/pcilayout"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
@@ -152,7 +153,7 @@ func (j Work) Clone(ctx context.Context) error {
 		err = r.RenewFiles(ctx, made)
 	}
 	if err == nil {
-		err = cmp.Or(k.firewall(ctx), k.recordClone(ctx, made))
+		err = cmp.Or(k.firewall(ctx), k.inheritLayout(ctx), k.recordClone(ctx, made))
 	}
 	if err == nil {
 		err = j.Edit(ctx, k.newID, func(now *guest.Config) error {
@@ -178,6 +179,10 @@ func (j Work) cloneLock() string {
 		return guestkit.LockCreate
 	}
 	return guestkit.LockClone
+}
+
+func (k *cloning) inheritLayout(ctx context.Context) error {
+	return k.Patiently(ctx, func() error { return pcilayout.Inherit(ctx, k.Tree, k.VMID, k.newID) })
 }
 
 // firewall gives the clone the rules of its original, before it can run.

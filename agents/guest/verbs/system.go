@@ -193,6 +193,9 @@ func (j Work) CloneInPlace(ctx context.Context, file *guest.Config) (*guest.Sect
 	}
 	k := cloning{Work: j, newID: j.VMID, source: source.Main}
 	k.VMID = source.VMID
+	if err := k.inheritLayout(ctx); err != nil {
+		return nil, err
+	}
 	made := k.settings(ctx)
 	for _, key := range file.Main.Keys() {
 		made.Set(key, file.Main.Get(key))

@@ -158,7 +158,7 @@ func (r Record) Successors() map[string]string {
 
 // NoteNewVolume records a volume that was made for a guest and is not in its file yet.
 func NoteNewVolume(ctx context.Context, tree string, vmid uint32, volume string) error {
-	return update(ctx, tree, vmid, func(r *Record) { r.noteNewVolume(volume) })
+	return update(ctx, tree, vmid, func(r *Record) error { r.noteNewVolume(volume); return nil })
 }
 
 // noteLock remembers a lock that is set. That of a creation comes with the file, and is seen when it goes.

@@ -48,6 +48,8 @@ type Record struct {
 	TakenOut []string `json:"taken-out,omitempty"`
 	// Identity has the MAC address of each NIC, the UUIDs of smbios1 and vmgenid, and the guest's ID.
 	Identity map[string]string `json:"identity,omitempty"`
+	// PCILayout is the virtual hardware of a VM without the setting pci-layout; see package pcilayout.
+	PCILayout string `json:"pci-layout,omitempty"`
 	// Copied has those of them that another guest had first.
 	Copied map[string]string `json:"copied,omitempty"`
 	// System is what ostemplate or clone-from has created.
@@ -70,6 +72,14 @@ type Backups struct {
 // ID tells the guest from all others that have had or will have its VMID. pmxcfs writes it with
 // the guest's file; a guest that an older release has created gets one with the first Update.
 func (r Record) ID() string { return r.Identity[inventoryfile.IDKey] }
+
+// InitialLayout returns PCILayout, or what it will be for a guest that nobody has recorded yet.
+func (r Record) InitialLayout(v *view.View) (string, error) {
+	if len(r.Identity)+len(r.Volumes) > 0 {
+		return r.PCILayout, nil
+	}
+	return inventoryfile.NewLayout(v.Members())
+}
 
 // A Volume is what is known of one volume of a guest.
 type Volume struct {
@@ -201,14 +211,18 @@ func newest(tree string, vmid uint32, text []byte) (Record, error) {
 // Update changes the record of a guest, and gives the guest an ID if it has none. It writes nothing
 // if the record stays the same. The function change may be called more than once.
 func Update(ctx context.Context, tree string, vmid uint32, change func(*Record)) error {
-	return update(ctx, tree, vmid, func(r *Record) {
+	return update(ctx, tree, vmid, func(r *Record) (err error) {
 		id := cmp.Or(r.ID(), inventoryfile.NewID())
+		if r.PCILayout, err = r.InitialLayout(view.Dir(tree)); err != nil {
+			return err
+		}
 		change(r)
 		r.Format, r.Identity[inventoryfile.IDKey] = inventoryfile.Format, id
+		return nil
 	})
 }
 
-func update(ctx context.Context, tree string, vmid uint32, change func(*Record)) error {
+func update(ctx context.Context, tree string, vmid uint32, change func(*Record) error) error {
 	err := draft.Edit(ctx, filepath.Join(tree, Path(vmid)), 0o600, func(old []byte) ([]byte, error) {
 		r, err := newest(tree, vmid, old)
 		if err != nil {
@@ -218,7 +232,10 @@ func update(ctx context.Context, tree string, vmid uint32, change func(*Record))
 			return nil, fmt.Errorf("format %d is that of a newer release; upgrade this node", r.Format)
 		}
 		before := r.encode()
-		if change(&r); slices.Equal(before, r.encode()) {
+		if err := change(&r); err != nil {
+			return nil, err
+		}
+		if slices.Equal(before, r.encode()) {
 			return old, nil
 		}
 		r.Serial++
@@ -249,7 +266,7 @@ func mkdir(path string) error {
 // Forget removes the record of a guest that is gone, so that the next guest with its VMID
 // inherits nothing. It empties the record first, because Load also finds deleted files.
 func Forget(ctx context.Context, tree string, vmid uint32) error {
-	if err := update(ctx, tree, vmid, func(r *Record) { *r = Record{Serial: r.Serial} }); err != nil {
+	if err := update(ctx, tree, vmid, func(r *Record) error { *r = Record{Serial: r.Serial}; return nil }); err != nil {
 		return err
 	}
 	if err := treefile.Remove(filepath.Join(tree, Path(vmid))); !errors.Is(err, fs.ErrNotExist) {
@@ -261,11 +278,13 @@ func Forget(ctx context.Context, tree string, vmid uint32) error {
 // Disinherit empties the record of a guest that was just created. The guest keeps the ID that came
 // with its file, unless that is the one that the VMID had before.
 func Disinherit(ctx context.Context, tree string, vmid uint32, earlierID string) error {
-	return update(ctx, tree, vmid, func(r *Record) {
+	return update(ctx, tree, vmid, func(r *Record) (err error) {
 		id := r.ID()
 		if id == "" || id == earlierID {
 			id = inventoryfile.NewID()
 		}
 		*r = Record{Format: inventoryfile.Format, Serial: r.Serial, Identity: map[string]string{inventoryfile.IDKey: id}}
+		r.PCILayout, err = inventoryfile.NewLayout(view.Dir(tree).Members())
+		return err
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/guest/tracker"
 	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/pcilayout"
 	"etcpve/agents/qemu/live/fleece"
 	"etcpve/agents/qemu/live/storagedaemon"
 	"etcpve/agents/qemu/machine/cmdline"
@@ -207,11 +208,16 @@ func (w *work) warnOfShrinking(d disk, from int64) {
 
 // archived is the configuration in the archive: what the VM is, and by which name each
 // disk is there.
-func archived(c *guest.Config, disks []disk) string {
+func (w *work) archived(c *guest.Config) (string, error) {
+	pciLayout, err := pcilayout.Of(w.Tree, w.VMID, c.Main.Get(pcilayout.Key))
+	if err != nil {
+		return "", err
+	}
 	var b strings.Builder
 	b.WriteString(guest.BackupText(c))
-	for _, d := range disks {
+	b.WriteString(pcilayout.BackupNote(pciLayout))
+	for _, d := range w.disks {
 		fmt.Fprintf(&b, "#qmdump#map:%s:%s:%s:%s:\n", d.Key, d.device, d.storage, d.format)
 	}
-	return b.String()
+	return b.String(), nil
 }

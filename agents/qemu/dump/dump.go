@@ -343,7 +343,11 @@ func (w *work) prepare(ctx context.Context) ([]*fleece.Disk, error) {
 
 // create begins the archive.
 func (w *work) create(ctx context.Context, c *guest.Config, to io.Writer) (*vma.Writer, error) {
-	files := map[string]string{"qemu-server.conf": archived(c, w.disks)}
+	config, err := w.archived(c)
+	if err != nil {
+		return nil, err
+	}
+	files := map[string]string{"qemu-server.conf": config}
 	firewall, err := w.firewall(ctx)
 	if err != nil {
 		return nil, err

@@ -33,12 +33,16 @@ func Store(ctx context.Context, j job.Job, o job.Backup, to *datastore.Backup) e
 		}
 	}
 	return w.do(ctx, prepare, func(ctx context.Context, c *guest.Config) error {
+		config, err := w.archived(c)
+		if err != nil {
+			return err
+		}
 		firewall, err := w.firewall(ctx)
 		if err == nil && firewall != nil {
 			err = to.Blob(ctx, "fw.conf", firewall)
 		}
 		if err == nil {
-			err = to.Blob(ctx, "qemu-server.conf", []byte(archived(c, w.disks)))
+			err = to.Blob(ctx, "qemu-server.conf", []byte(config))
 		}
 		if err != nil {
 			return err

@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/move"
 	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/pcilayout"
 	"etcpve/agents/kit/replica"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/replication"
@@ -161,6 +162,9 @@ func (s side) exportConfig(ctx context.Context, j replica.RemoteJob) (string, er
 	}
 	c.Main, c.Pending = c.Main.Detached(), guest.NewSection() // the other cluster has other profiles
 	clear(c.Snapshots)
+	if err := pcilayout.Export(s.Tree, c); err != nil {
+		return "", err
+	}
 	return c.Encode()
 }
 

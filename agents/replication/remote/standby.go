@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
+	"etcpve/agents/kit/pcilayout"
 	"etcpve/agents/kit/replica"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
@@ -71,6 +73,7 @@ func (s side) useCopy(c *guest.Config, own replica.Copy, replaced bool) {
 	local := job.Owned(s.Kind, c.Main)
 	if own.Config != "" {
 		received, _ := guest.Parse(s.Kind, s.VMID, own.Config) // it was checked when it came
+		pcilayout.Extract(received.Main)                       // showCopy records it
 		if parent := c.Main.Get("parent"); parent != "" {
 			received.Main.Set("parent", parent)
 		}
@@ -99,6 +102,9 @@ func (s side) showCopy(ctx context.Context, own replica.Copy, locked bool) error
 	if err != nil {
 		return err
 	}
+	if err := s.recordLayout(ctx, own); err != nil {
+		return err
+	}
 	if own.Config != "" {
 		rules, err := s.Read(ctx, layout.FirewallPath(s.VMID))
 		if err = job.Gone(err); err == nil && own.Firewall == "" && len(rules) > 0 {
@@ -118,6 +124,15 @@ func (s side) showCopy(ctx context.Context, own replica.Copy, locked bool) error
 		}
 		return nil
 	})
+}
+
+// recordLayout gives a VM the PCI layout of a copy. Only an older release sends none.
+func (s side) recordLayout(ctx context.Context, own replica.Copy) error {
+	if s.Kind != layout.QEMU || own.Config == "" || own.Diverged {
+		return nil
+	}
+	received, _ := guest.Parse(s.Kind, s.VMID, own.Config) // it was checked when it came
+	return pcilayout.Assign(ctx, s.Tree, s.VMID, cmp.Or(pcilayout.Extract(received.Main), pcilayout.Legacy))
 }
 
 // withCopy calls do with this node's copy of a standby, while no run can change it.

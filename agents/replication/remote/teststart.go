@@ -11,6 +11,7 @@ import (
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/verbs"
+	"etcpve/agents/kit/pcilayout"
 	"etcpve/agents/kit/replica"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
@@ -59,6 +60,9 @@ func (s side) undoTest(ctx context.Context) error {
 func (s side) cloneForTest(ctx context.Context, own replica.Copy, newID uint32) error {
 	c, err := s.Load(ctx, s.VMID)
 	if err != nil {
+		return err
+	}
+	if err := pcilayout.Inherit(ctx, s.Tree, s.VMID, newID); err != nil {
 		return err
 	}
 	s.useCopy(c, own, true)

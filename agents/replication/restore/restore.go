@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"etcpve/agents/guest/job"
+	"etcpve/agents/kit/pcilayout"
 	"etcpve/agents/kit/replica"
 	"etcpve/agents/replication/blocks"
 	"etcpve/agents/replication/volumes"
@@ -56,6 +57,9 @@ func (o Order) Create(ctx context.Context, c *guest.Config, confirm func() error
 		}
 		lines[key] = strings.Replace(d.Line, d.Volume, volume, 1)
 		o.Say("%s: restored to '%s'", key, volume)
+	}
+	if err == nil {
+		err = pcilayout.Inherit(ctx, o.To.Tree, o.From.VMID, c.VMID)
 	}
 	if err == nil {
 		err = confirm()

@@ -27,7 +27,7 @@ var (
 var Shareable = map[layout.Kind][]string{
 	layout.QEMU: strings.Fields(`acpi affinity agent allow-ksm amd-sev args audio autostart balloon bios boot cicustom citype ciupgrade ciuser
 		cores cpu cpulimit cpuunits freeze hookscript hotplug hugepages intel-tdx keephugepages keyboard kvm localtime machine memory
-		migrate_downtime migrate_speed nameserver numa onboot ostype reboot rng scsihw searchdomain serial shares sockets
+		migrate_downtime migrate_speed nameserver numa onboot ostype pci-layout reboot rng scsihw searchdomain serial shares sockets
 		spice_enhancements sshkeys startdate startup tablet tdf vcpus vga vmstatestorage watchdog`),
 	layout.LXC: strings.Fields(`cmode console cores cpulimit cpuunits debug entrypoint features hookscript memory nameserver onboot
 		restart searchdomain startup swap timezone tty`),

@@ -68,6 +68,7 @@ var qemuTable = s.Keys{
 	"ostype":                s.Choice("other", "wxp", "w2k", "w2k3", "w2k8", "wvista", "win7", "win8", "win10", "win11", "l24", "l26", "solaris").Else("other").Help("The guest's operating system, which determines many defaults; l26 is any current Linux."),
 	"parallel[0-2]":         s.Matching(`/dev/parport\d+|/dev/usb/lp\d+`).Help("Pass a parallel port of the host through, such as /dev/parport0."),
 	"parent":                s.Named("pve-configid").Long(40).OwnedByProduct().Help("The snapshot on which this state is based. Snapshot tasks set it."),
+	"pci-layout":            s.Choice("proxmox", "legacy").Help("Virtual hardware of the VM: that of Proxmox VE, or that of earlier etcpve releases. By default the VM keeps the one that it has."),
 	"protection":            s.Bool().Else(0).Help("Refuse to delete the guest or its disks."),
 	"reboot":                s.Bool().Else(1).Help("Allow the guest to reboot. With 0, the VM stops instead."),
 	"rng0":                  s.Nested(rngKeys).Help("A virtual random number generator that gives the guest entropy from the host."),
@@ -251,7 +252,7 @@ var netKeys = func() s.Keys {
 	keys := s.Keys{
 		"bridge":      s.Named("pve-bridge-id").Help("Bridge of the node to which the network device is connected."),
 		"firewall":    s.Bool().Help("Apply the guest's firewall rules to this network device; the default is 0."),
-		"host-tunnel": s.Bool().Help("Has no effect: QEMU's default for UDP tunnel offloading applies."),
+		"host-tunnel": s.Bool().Help("Let a virtio NIC segment the guest's UDP tunnels, with QEMU 10.2 or later. The default is 0 from machine version 11.0+pve1."),
 		"link_down":   s.Bool().Help("Disconnect the network device, as if its cable were pulled."),
 		"macaddr":     s.Named("mac-addr").Help("MAC address. By default a random one is generated."),
 		"model":       s.Choice(models...).Bare().Must().Help("Model of the network device. virtio is the fastest, but the guest needs its driver."),

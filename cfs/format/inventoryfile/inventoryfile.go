@@ -5,7 +5,11 @@ package inventoryfile
 import (
 	"crypto/rand"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
+
+	"etcpve/cfs/format/members"
 )
 
 // Dir holds the records, relative to the tree.
@@ -54,4 +58,29 @@ func ID(record []byte) string {
 		return ""
 	}
 	return r.Identity[IDKey]
+}
+
+// ProxmoxLayout is the record's "pci-layout" for a guest with the virtual hardware of Proxmox VE. Older releases
+// neither write nor keep that field, and only VMs heed it.
+const ProxmoxLayout = "proxmox"
+
+// NewLayout returns the PCI layout that a new guest gets with its ID, given the result of reading the members. Beside
+// a node with an older release, the guest may come to run there, so it gets none, like that release's own guests.
+func NewLayout(m members.Members, err error) (string, error) {
+	isPlainDirectory := errors.Is(err, fs.ErrNotExist)
+	if isPlainDirectory || err == nil && m.AllAnnounce(members.ProtocolPVE93) {
+		return ProxmoxLayout, nil
+	}
+	return "", err
+}
+
+// PCILayout returns the layout in a record, or "" if it has none.
+func PCILayout(record []byte) string {
+	var r struct {
+		Layout string `json:"pci-layout"`
+	}
+	if json.Unmarshal(record, &r) != nil {
+		return ""
+	}
+	return r.Layout
 }

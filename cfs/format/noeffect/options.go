@@ -27,7 +27,6 @@ const off = "0 no off false"
 // Options are all options without effect.
 var Options = []Option{
 	{In: vm, Key: "autostart", Values: off, Reason: "put the VM under HA to have it restarted after a crash"},
-	{In: vm, Key: "net.host-tunnel", Values: off, Reason: "QEMU's default for UDP tunnel offloading applies"},
 	{In: node + "|" + datacenter, Key: "location", Reason: notShown},
 	{In: datacenter, Key: "console", Values: "html5 xtermjs", Reason: "the web interface chooses the console by the guest's display"},
 	{In: datacenter, Key: "fencing", Values: "watchdog", Reason: "a node is always fenced by its watchdog"},

@@ -12,6 +12,7 @@ import (
 	"etcpve/cfs/format/attachment"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
@@ -37,6 +38,8 @@ type Bin struct {
 	History func(path string, count int) [][]byte
 	// Warn is told what could not be restored. It may be nil.
 	Warn func(text string)
+	// Members returns the nodes of the cluster. If it is nil, View has them.
+	Members func() (members.Members, error)
 	// Batched says that all changes become one commit, so the history gets only the last version of each file.
 	Batched bool
 }

@@ -1,6 +1,7 @@
 package trash
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -30,27 +31,57 @@ func (b Bin) GuestID(vmid uint32) string {
 
 // Identify gives the guest with a VMID an identity unless it has one, and returns the one that it has.
 func (b Bin) Identify(vmid uint32, id string) (has string, err error) {
-	if err := errors.Join(b.Files.MakeDir("priv"), b.Files.MakeDir(inventoryfile.Dir)); err != nil {
-		return "", err
-	}
-	err = b.Files.Edit(inventoryfile.Path(vmid), func(old []byte) ([]byte, error) {
-		record, err := b.inventory(vmid)
-		if has = inventoryfile.ID(record); err != nil || has != "" {
-			return old, err
+	err = b.editInventory(vmid, func(record []byte) ([]byte, error) {
+		if has = inventoryfile.ID(record); has != "" {
+			return nil, nil
 		}
 		has = id
-		return withID(record, id), nil
+		return b.withNewID(record, id)
 	})
 	return has, err
+}
+
+// editInventory replaces the record of a VMID with the result of change, unless that is nil.
+func (b Bin) editInventory(vmid uint32, change func(record []byte) ([]byte, error)) error {
+	if err := errors.Join(b.Files.MakeDir("priv"), b.Files.MakeDir(inventoryfile.Dir)); err != nil {
+		return err
+	}
+	return b.Files.Edit(inventoryfile.Path(vmid), func(old []byte) ([]byte, error) {
+		record, err := b.inventory(vmid)
+		if err == nil {
+			record, err = change(record)
+		}
+		if record == nil {
+			return old, err
+		}
+		return record, err
+	})
 }
 
 // RecordWithID returns the next version of the record of a VMID, with an identity.
 func (b Bin) RecordWithID(vmid uint32, id string) ([]byte, error) {
 	record, err := b.inventory(vmid)
-	return withID(record, id), err
+	if err != nil {
+		return nil, err
+	}
+	return b.withNewID(record, id)
 }
 
-func withID(record []byte, id string) []byte {
+// withNewID also decides the PCI layout, unless the record shows that an older release has known the guest.
+func (b Bin) withNewID(record []byte, id string) ([]byte, error) {
+	var known struct{ Identity, Volumes map[string]any }
+	if json.Unmarshal(record, &known) == nil && len(known.Identity)+len(known.Volumes) > 0 {
+		return withID(record, id, ""), nil
+	}
+	read := b.Members
+	if read == nil {
+		read = b.View.Members
+	}
+	pciLayout, err := inventoryfile.NewLayout(read())
+	return withID(record, id, pciLayout), err
+}
+
+func withID(record []byte, id, pciLayout string) []byte {
 	var known struct{ Identity map[string]string }
 	var fields map[string]json.RawMessage
 	if json.Unmarshal(record, &known) != nil || json.Unmarshal(record, &fields) != nil || fields == nil { // a damaged record counts as empty
@@ -60,20 +91,30 @@ func withID(record []byte, id string) []byte {
 	maps.Copy(identity, known.Identity)
 	identity[inventoryfile.IDKey] = id
 	fields["identity"], _ = json.Marshal(identity) // strings always encode
+	if delete(fields, "pci-layout"); pciLayout != "" {
+		fields["pci-layout"], _ = json.Marshal(pciLayout)
+	}
 	fields["format"] = fmt.Append(nil, inventoryfile.Format)
 	fields["serial"] = fmt.Append(nil, inventoryfile.Serial(record)+1) // so a copy of the tree that follows brings its own record
 	text, _ := json.Marshal(fields)                                    // of valid parts
 	return append(text, '\n')
 }
 
-// passIdentity gives the identity of an entry's guest to its new VMID.
+// passIdentity gives the identity and the PCI layout of an entry's guest to its new VMID.
 func (b Bin) passIdentity(e Entry, vmid uint32) error {
 	record, err := b.View.Read(e.file(inventoryEnding))
 	if err != nil && e.State != Stored {
 		record, err = b.inventory(e.VMID)
 	}
 	if id := inventoryfile.ID(record); id != "" {
-		_, err = b.Identify(vmid, id)
+		pciLayout := inventoryfile.PCILayout(record)
+		err = b.editInventory(vmid, func(record []byte) ([]byte, error) {
+			has := inventoryfile.ID(record)
+			if has != "" && inventoryfile.PCILayout(record) == pciLayout {
+				return nil, nil
+			}
+			return withID(record, cmp.Or(has, id), pciLayout), nil
+		})
 	}
 	return draft.IgnoreMissing(err)
 }

@@ -15,12 +15,12 @@ if s:format ==# 'nodes/{node}/qemu-server/{vmid}.conf'
         \\|delete\|description\|efidisk\d\+\|freeze\|hookscript\|hostpci\d\+\|hotplug\|hugepages
         \\|ide\d\+\|intel-tdx\|ipconfig\d\+\|ivshmem\|keephugepages\|keyboard\|kvm\|localtime
         \\|lock\|machine\|memory\|meta\|migrate_downtime\|migrate_speed\|name\|nameserver
-        \\|net\d\+\|numa\|numa\d\+\|onboot\|ostype\|parallel\d\+\|parent\|protection
-        \\|reboot\|rng\d\+\|running-nets-host-mtu\|runningcpu\|runningmachine\|sata\d\+\|scsi\d\+\|scsihw
-        \\|searchdomain\|serial\d\+\|shares\|smbios1\|smp\|snaptime\|sockets\|spice_enhancements
-        \\|sshkeys\|startdate\|startup\|tablet\|tags\|tdf\|template\|tpmstate\d\+
-        \\|unused\d\+\|usb\d\+\|use\|vcpus\|vga\|virtio\d\+\|virtiofs\d\+\|vmgenid
-        \\|vmstate\|vmstatestorage\|watchdog\)\ze:"
+        \\|net\d\+\|numa\|numa\d\+\|onboot\|ostype\|parallel\d\+\|parent\|pci-layout
+        \\|protection\|reboot\|rng\d\+\|running-nets-host-mtu\|runningcpu\|runningmachine\|sata\d\+\|scsi\d\+
+        \\|scsihw\|searchdomain\|serial\d\+\|shares\|smbios1\|smp\|snaptime\|sockets
+        \\|spice_enhancements\|sshkeys\|startdate\|startup\|tablet\|tags\|tdf\|template
+        \\|tpmstate\d\+\|unused\d\+\|usb\d\+\|use\|vcpus\|vga\|virtio\d\+\|virtiofs\d\+
+        \\|vmgenid\|vmstate\|vmstatestorage\|watchdog\)\ze:"
   syntax match etcpveOption "[ \t,;]\@1<=\%(action\|aio\|allow-smt\|attestation\|aw-bits\|backup\|base64\|bps
         \\|bps_max_length\|bps_rd\|bps_rd_length\|bps_rd_max_length\|bps_wr\|bps_wr_length\|bps_wr_max_length\|bridge
         \\|cache\|checksum\|clipboard\|cpus\|cputype\|creation-qemu\|ctime\|current
@@ -262,9 +262,9 @@ if s:format ==# 'virtual-guest/profiles.cfg'
         \\|console\|cores\|cpu\|cpulimit\|cpuunits\|debug\|entrypoint\|features
         \\|freeze\|hookscript\|hotplug\|hugepages\|intel-tdx\|keephugepages\|keyboard\|kvm
         \\|localtime\|machine\|memory\|migrate_downtime\|migrate_speed\|nameserver\|numa\|numa\d\+
-        \\|onboot\|ostype\|reboot\|restart\|rng\d\+\|scsihw\|searchdomain\|serial\d\+
-        \\|shares\|sockets\|spice_enhancements\|sshkeys\|startdate\|startup\|swap\|tablet
-        \\|tdf\|timezone\|tty\|vcpus\|vga\|vmstatestorage\|watchdog\)\ze\%(\s\|$\)"
+        \\|onboot\|ostype\|pci-layout\|reboot\|restart\|rng\d\+\|scsihw\|searchdomain
+        \\|serial\d\+\|shares\|sockets\|spice_enhancements\|sshkeys\|startdate\|startup\|swap
+        \\|tablet\|tdf\|timezone\|tty\|vcpus\|vga\|vmstatestorage\|watchdog\)\ze\%(\s\|$\)"
   syntax match etcpveOption "[ \t,;]\@1<=\%(action\|allow-smt\|attestation\|aw-bits\|clipboard\|cpus\|cputype\|current
         \\|device\|driver\|enable-s3\|enable-s4\|enabled\|flags\|foldersharing\|force_rw_sys
         \\|freeze-fs\|freeze-fs-on-backup\|fstrim_cloned_disks\|fuse\|guest-fsfreeze\|guest-phys-bits\|hidden\|hostnodes

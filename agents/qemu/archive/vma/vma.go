@@ -104,6 +104,10 @@ func Open(from io.Reader) (*Archive, error) {
 	return a, a.read(head)
 }
 
+// HasStandardUUID reports whether the archive's identifier is a UUID of version 4, as Proxmox VE always writes it.
+// Our backups have 16 random bytes, of which one in 64 passes for that.
+func (a *Archive) HasStandardUUID() bool { return a.uuid[6]>>4 == 4 && a.uuid[8]>>6 == 2 }
+
 // sound checks the checksum of a part, which was made with zeros in its place.
 func sound(part []byte, at int) bool {
 	copied := bytes.Clone(part)

@@ -82,7 +82,7 @@ var describesOnly = []string{"cdrom", "runningmachine", "unused0", "meta.ctime",
 // the start then does something else, or refuses. Naming an option somewhere in the code is not enough.
 func TestEveryOptionInAPropertyStringHasAnEffect(t *testing.T) {
 	host, volume := plain()
-	host.KVM, host.QEMU, host.Encryption = true, cmdline.Version{Major: 10}, confidential.Encryption{SEV: true, ES: true, SNP: true, TDX: true}
+	host.KVM, host.QEMU, host.Encryption = true, cmdline.Version{Major: 11}, confidential.Encryption{SEV: true, ES: true, SNP: true, TDX: true}
 	outcome := func(config string) (string, error) {
 		command, err := build(host, volume, config)
 		tpm := command.TPM

@@ -125,7 +125,7 @@ func (n realNode) startOurs(settings string, from state.Resumption) realVM {
 	n.Helper()
 	return n.start(func(dir string) []string {
 		host := n.host
-		host.RunDir, host.Sealed = dir, true
+		host.RunDir = dir
 		volume := func(id string) (cmdline.Volume, error) {
 			if id == "disk" {
 				id = n.disk
@@ -136,6 +136,11 @@ func (n realNode) startOurs(settings string, from state.Resumption) realVM {
 		command, err := cmdline.Build(cmdline.Guest{VMID: 100, Config: config, Volume: volume, Resumes: from.Waits()}, host)
 		if err != nil {
 			n.Fatal(err)
+		}
+		for i, arg := range command.Args {
+			if strings.HasPrefix(arg, "user,") {
+				command.Args[i] += ",restrict=on"
+			}
 		}
 		return from.Arguments(command.Args)
 	})

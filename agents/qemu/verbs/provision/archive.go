@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/kit/wait"
 	"etcpve/agents/qemu/archive/vma"
 	"etcpve/agents/storage"
+	"etcpve/agents/storage/series"
 	"etcpve/cfs/format/guest"
 )
 
@@ -23,6 +24,7 @@ type archive struct {
 	Devices []*vma.Device
 	Extract func(put func(d *vma.Device, offset int64, data []byte, length int) error) error
 	close   func() error
+	isOurs  bool // etcpve wrote it, and not Proxmox VE
 
 	anywhere map[*vma.Device]io.ReaderAt // the same disks, where they can be read so
 }
@@ -36,6 +38,7 @@ func (j Work) openArchive(ctx context.Context) (*archive, error) {
 	if err := j.CheckAuthorized(a.Configs[archivedConfig], a.Configs[archivedFirewall]); err != nil {
 		return nil, errors.Join(err, a.close())
 	}
+	a.Configs = withLayoutNote(a.Configs, a.isOurs)
 	return a, nil
 }
 
@@ -71,7 +74,12 @@ func (j Work) readArchive(ctx context.Context) (*archive, error) {
 		return nil, errors.Join(fmt.Errorf("archive '%s': %w", path, err), end())
 	}
 	paced.perSecond.Store(j.restoreLimit(ctx, a.Configs[archivedConfig]))
-	return &archive{Configs: a.Configs, Devices: a.Devices, Extract: a.Extract, close: end}, nil
+	return &archive{Configs: a.Configs, Devices: a.Devices, Extract: a.Extract, close: end, isOurs: isOurArchive(path, a)}, nil
+}
+
+// isOurArchive reports whether etcpve wrote an archive. The file with its series may not have been copied with it.
+func isOurArchive(path string, a *vma.Archive) bool {
+	return !a.HasStandardUUID() || series.OfArchive(path) != ""
 }
 
 // restoreLimit is the bandwidth limit, in bytes per second, for the storages that the disks of a

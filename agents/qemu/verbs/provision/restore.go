@@ -105,6 +105,9 @@ func (j Work) putIntoEffect(ctx context.Context, files backuptext.Files, volumes
 	if err := j.applyOptions(ctx, c.Main, files.Overridden, volumes); err != nil {
 		return err
 	}
+	if err := j.restoreLayout(ctx, text, c.Main); err != nil {
+		return err
+	}
 	if err := job.CheckText(c); err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/qemu/archive/vma"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/datastore"
+	"etcpve/agents/storage/series"
 )
 
 // openSnapshot opens the backup that a task is about if it is in a datastore, else it is nil.
@@ -28,7 +29,7 @@ func (j Work) openSnapshot(ctx context.Context) (*archive, error) {
 	if err != nil {
 		return nil, fmt.Errorf("archive: %w", err)
 	}
-	a := &archive{Configs: map[string]string{}, close: r.Close, anywhere: map[*vma.Device]io.ReaderAt{}}
+	a := &archive{Configs: map[string]string{}, close: r.Close, isOurs: series.OfSnapshot(r.Files) != "", anywhere: map[*vma.Device]io.ReaderAt{}}
 	disks := map[*vma.Device]*datastore.File{}
 	for to, from := range map[string]string{archivedConfig: "qemu-server.conf", archivedFirewall: "fw.conf"} {
 		text, err := r.Blob(ctx, from)

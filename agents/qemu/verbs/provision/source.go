@@ -21,6 +21,7 @@ type source struct {
 	configs map[string]string // qemu-server.conf and others
 	disks   map[string]blockserver.Disk
 	close   func() error
+	isOurs  bool // as for an archive
 }
 
 // openSource opens the backup that a task is about, unless it was replaced after the task was authorized.
@@ -32,6 +33,7 @@ func (j Work) openSource(ctx context.Context) (*source, error) {
 	if err := j.CheckAuthorized(s.configs[archivedConfig], s.configs[archivedFirewall]); err != nil {
 		return nil, errors.Join(err, s.close())
 	}
+	s.configs = withLayoutNote(s.configs, s.isOurs)
 	return s, nil
 }
 
@@ -50,7 +52,7 @@ func (j Work) indexSource(ctx context.Context) (*source, error) {
 		return nil, err
 	}
 	if a != nil {
-		s.configs, s.close = a.Configs, a.close
+		s.configs, s.close, s.isOurs = a.Configs, a.close, a.isOurs
 		for _, d := range a.Devices {
 			add(d.Name, d.Size, a.anywhere[d])
 		}
@@ -68,7 +70,7 @@ func (j Work) indexSource(ctx context.Context) (*source, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("archive '%s': %w", path, err), f.Close())
 	}
-	s.configs, s.close = found.Configs, f.Close
+	s.configs, s.close, s.isOurs = found.Configs, f.Close, isOurArchive(path, found)
 	for _, d := range disks {
 		add(d.Name, d.Size, d)
 	}

@@ -1,0 +1,42 @@
+package provision
+
+import (
+	"context"
+	"maps"
+	"strings"
+
+	"etcpve/agents/kit/pcilayout"
+	"etcpve/cfs/format/guest"
+)
+
+// withLayoutNote returns the files of a backup with the note of its PCI layout, which only newer backups have.
+// isOurs says that etcpve wrote the backup.
+func withLayoutNote(configs map[string]string, isOurs bool) map[string]string {
+	text, exists := configs[archivedConfig]
+	if !exists || pcilayout.OfBackup(text, isOurs) == pcilayout.OfBackup(text, false) {
+		return configs
+	}
+	configs = maps.Clone(configs)
+	configs[archivedConfig] = strings.TrimSuffix(text, "\n") + "\n" + pcilayout.BackupNote(pcilayout.Legacy)
+	return configs
+}
+
+// restoreLayout gives a restored VM the PCI layout of its backup. One that replaces another VM gets it as a setting,
+// so that the layout changes in the same save as the disks, and comes back with them if the restore is undone.
+func (j Work) restoreLayout(ctx context.Context, backup string, s *guest.Section) error {
+	archived := pcilayout.OfBackup(backup, false)
+	isRelevant := !s.Has(pcilayout.Key) && pcilayout.Matters(s)
+	if isRelevant && archived == pcilayout.Legacy {
+		j.Log.Printf("the VM keeps the legacy PCI layout that it had in the backup")
+	}
+	return j.Patiently(ctx, func() error {
+		if !j.Replaces() {
+			return pcilayout.Assign(ctx, j.Tree, j.VMID, archived)
+		}
+		replaced, err := pcilayout.Of(j.Tree, j.VMID, "")
+		if err == nil && isRelevant && replaced != archived {
+			s.Set(pcilayout.Key, archived)
+		}
+		return err
+	})
+}
