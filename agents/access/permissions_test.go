@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/user"
 	"etcpve/fixtures/golden"
 )
@@ -181,5 +182,18 @@ func TestCapabilitiesAreThoseOfAnyPath(t *testing.T) {
 	}
 	if got := r.Capabilities(Root); got["dc"]["Sys.Audit"] != 1 || got["mapping"]["Mapping.Use"] != 1 || got["dc"]["VM.Audit"] != 0 {
 		t.Errorf("root: %v", got)
+	}
+}
+
+func TestADeletedPoolStillRestrictsItsNetworks(t *testing.T) {
+	const rest = "user:ann@pve:1:0:\nacl:1:/sdn:ann@pve:PVESDNUser:\nacl:1:/pool/web:ann@pve:NoAccess:\n"
+	pool := kept.Pool.Named("web")
+	members := kept.Defined(user.File, "pool:web::::vnet/office/lan/*:\n")[pool].Members
+	e := (&kept.Records{List: []*kept.Record{{Object: pool, Members: members}}}).Apply(rest)
+	r := Rules{Config: e.Config, limit: e.Limit, deletedPools: e.LimitPools}
+	for path, want := range map[string]bool{"lan": false, "lan/5": false, "other": true} {
+		if err := r.Check(Caller{User: "ann@pve"}, "/sdn/zones/office/"+path, "SDN.Use"); (err == nil) != want {
+			t.Errorf("%s: got %v, want allowed: %t", path, err, want)
+		}
 	}
 }
