@@ -22,7 +22,6 @@ import (
 	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/prepare/cgroup"
-	"etcpve/cfs/cli"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
@@ -235,7 +234,7 @@ func (a *Agent) reap(ctx context.Context, vmid uint32, action Action) error {
 // blame records that QEMU is gone though nobody asked it to go.
 func (a *Agent) blame(ctx context.Context, vmid uint32, action Action) error {
 	reason := fmt.Sprintf("QEMU (process %d) has exited", mustPID(a, vmid))
-	if said := a.lastLog(vmid); said != "" && !endsWithWarning(said) {
+	if said := a.records().LastLog(vmid); said != "" && !endsWithWarning(said) {
 		reason += ": " + said
 	}
 	a.drop(vmid)
@@ -268,25 +267,7 @@ func mustPID(a *Agent, vmid uint32) int {
 	return r.Process.PID
 }
 
-// maxSaid is how much of QEMU's log goes into an error.
-const maxSaid = 500
-
-// endsWithWarning reports whether the last message in a result of lastLog is a warning, which does not explain a crash.
+// endsWithWarning reports whether the last message in a result of LastLog is a warning, which does not explain a crash.
 func endsWithWarning(said string) bool {
 	return strings.Contains(said[strings.LastIndex(said, "; ")+1:], ": warning: ")
-}
-
-// wholeLog returns what QEMU wrote to its log since it was started.
-func (a *Agent) wholeLog(vmid uint32) string {
-	content, _ := os.ReadFile(cmdline.RunFile(a.RunDir, vmid, "log")) // there is none before the first start
-	return strings.TrimSpace(string(content))
-}
-
-// lastLog returns the end of that log for an error message.
-func (a *Agent) lastLog(vmid uint32) string {
-	said := cli.WithoutInternals(a.wholeLog(vmid)) // first, or the limit could cut JSON in two
-	if over := len(said) - maxSaid; over > 0 {
-		said = "…" + said[over:]
-	}
-	return strings.ReplaceAll(said, "\n", "; ")
 }

@@ -119,6 +119,9 @@ func (a *Agent) build(ctx context.Context, vmid uint32, d Desired, from state.Re
 	if reason, isFallback := record.FallbackReason(accel); err == nil && isFallback && from.Waits() && strings.HasPrefix(from.CPU, "host") {
 		err = fmt.Errorf("the VM's state has the CPU model 'host', which needs KVM, but %s", reason)
 	}
+	if err == nil {
+		err = from.CheckQEMU(facts.QEMU, a.Node)
+	}
 	if err != nil {
 		return command, "", err
 	}
@@ -212,7 +215,7 @@ func (a *Agent) launch(ctx context.Context, vmid uint32, command *cmdline.Comman
 		return p, err
 	}
 	if err := a.awaitLaunch(context.WithoutCancel(ctx), vmid, d.Config.Volumes(), started.Wait); err != nil {
-		said := a.lastLog(vmid)
+		said := a.records().LastLog(vmid)
 		exit, hasExited := errors.AsType[*exec.ExitError](err)
 		switch {
 		case said == "":
@@ -257,7 +260,7 @@ func (a *Agent) killLaunching(vmid uint32) {
 // blameKey names the key whose device QEMU complains about, if it can be told.
 func (a *Agent) blameKey(d Desired, err error) error {
 	var complaint string // from the log, because the error lacks the options with the device's name
-	for line := range strings.Lines(a.wholeLog(d.VMID)) {
+	for line := range strings.Lines(a.records().WholeLog(d.VMID)) {
 		if !strings.Contains(line, ": warning: ") {
 			complaint += line
 		}

@@ -84,7 +84,7 @@ func (a *Agent) loadState(ctx context.Context, vmid uint32, r state.Resumption) 
 		return a.command(ctx, vmid, command, args, result)
 	}
 	if err := state.Load(ctx, talk, cmdline.RunFile(a.RunDir, vmid, "state"), volume.Path); err != nil {
-		if said := a.lastLog(vmid); said != "" {
+		if said := a.records().LastLog(vmid); said != "" {
 			err = fmt.Errorf("%w: %s", err, said)
 		}
 		return fmt.Errorf("cannot resume the VM from its saved memory '%s': %w", r.Volume, err)

@@ -12,7 +12,7 @@ import (
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
-	"etcpve/agents/guest/power"
+	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/sparse"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
@@ -36,14 +36,16 @@ func (s *session) importVolume(ctx context.Context, c command) (reply, error) {
 	if err := s.may(KeyStorages, c.Storage); err != nil {
 		return reply{}, err
 	}
+	forms, err := s.trustedForms(schema.SplitList(c.ExportFormats))
+	if err != nil {
+		return reply{}, fmt.Errorf("volume '%s': %w", c.VolumeName, err)
+	}
 	snapshots := c.WithSnapshots != 0
-	id, form, err := s.Catalog.Receivable(c.Storage, s.VMID, storage.Offer{
-		File: c.VolumeName, Format: c.Format, Streams: plain(s.Kind, schema.SplitList(c.ExportFormats)), Snapshots: snapshots,
-	})
+	id, form, err := s.Catalog.Receivable(c.Storage, s.VMID, storage.Offer{File: c.VolumeName, Format: c.Format, Streams: forms, Snapshots: snapshots})
 	if err != nil {
 		return reply{}, err
 	}
-	path := s.socket("storage")
+	path := s.verbs.socket(s.VMID, volumeSocket)
 	l, err := s.listen(path)
 	if err != nil {
 		return reply{}, err
@@ -68,6 +70,22 @@ func (s *session) importVolume(ctx context.Context, c command) (reply, error) {
 		in.volume, in.err = s.ReceiveVolume(ctx, id, storage.Stream{Format: form, Snapshots: snapshots}, c.AllowRename != 0, from)
 	}()
 	return reply{Socket: path, Format: form}, nil
+}
+
+// trustedForms returns the forms of a stream that this caller may send. Proxmox VE sends a ZFS volume only as
+// a ZFS stream, which can set mount points. So that needs a privilege that amounts to root.
+func (s *session) trustedForms(offered []string) ([]string, error) {
+	if !slices.Equal(offered, []string{"zfs"}) {
+		return plain(s.Kind, offered), nil
+	}
+	call, err := s.verbs.As(s.caller)
+	if err == nil {
+		err = call.May(method.Need{Path: "/", Privileges: []string{"Sys.Modify"}})
+	}
+	if err != nil {
+		return nil, fmt.Errorf("it comes as a ZFS stream, which needs Sys.Modify on /; grant that, or move the volume to another type of storage first: %w", err)
+	}
+	return offered, nil
 }
 
 // plain leaves those forms of a stream that hold the content of a disk and nothing
@@ -132,6 +150,7 @@ func (s *session) disk(ctx context.Context, c command) (reply, error) {
 	s.made[d.Volume] = true
 	s.Log.Printf("volume '%s' created", d.Volume)
 	s.fills[d.Key] = drive{Volume: d.Volume, Text: d.String()}
+	s.sizes[d.Key] = bytes
 	return reply{Volume: d.Volume, Drive: d.String()}, nil
 }
 
@@ -185,18 +204,26 @@ func (s *session) configure(ctx context.Context, c command) error {
 			return err
 		}
 	}
-	told.Main.Set("lock", guestkit.LockCreate)
-	err = s.Edit(ctx, s.VMID, func(now *guest.Config) error {
-		if now.Main.Get("lock") != guestkit.LockCreate {
-			return errors.New("another task has taken over the guest")
+	if uid := told.Main.Identity().UID; !s.takesIdentities() {
+		dropIdentity(told)
+	} else if uid != "" && !s.hasIdentity {
+		if _, err := s.adopt(ctx, uid, false); err != nil {
+			return err
 		}
-		now.Main, now.Special = told.Main, told.Special
-		return nil
-	})
-	if err == nil {
-		s.config = told
 	}
-	return err
+	told.Main.Set("lock", guestkit.LockCreate)
+	err = s.editReserved(ctx, func(now *guest.Config) {
+		told.Main.SetIdentity(now.Main.Identity()) // the one that was adopted
+		now.Main, now.Special = told.Main, told.Special
+	})
+	if err != nil {
+		return err
+	}
+	s.config, s.unknown = told, firstUnknown(s.Kind, c.Conf)
+	if s.verbs.Live == nil {
+		return s.Keep(keyComplete, "1")
+	}
+	return nil
 }
 
 // ParseIncoming reads a configuration that another cluster has sent, without its lock, snapshots and pending changes.
@@ -224,58 +251,4 @@ func strip(c *guest.Config) {
 			c.Main.Set(v.Key, v.String())
 		}
 	}
-}
-
-// start starts a QEMU that waits for the state of the guest.
-func (s *session) start(ctx context.Context, c command) (reply, error) {
-	if s.config == nil || c.Start == nil {
-		return reply{}, errors.New("the source cluster has not sent the incoming guest's configuration yet")
-	}
-	if err := c.Start.check(); err != nil {
-		return reply{}, err
-	}
-	if err := s.Keep(keyStarted, "1"); err != nil {
-		return reply{}, err
-	}
-	keys := slices.Sorted(maps.Keys(s.fills))
-	at, err := s.verbs.Live.Start(ctx, s.Job, s.config, guestkit.Hardware{Machine: c.Start.Machine, CPU: c.Start.CPU, HostMTU: c.Start.HostMTU}, keys)
-	if err != nil {
-		return reply{}, err
-	}
-	memory, disks := at.Memory, at.Disks
-	s.sockets[memory] = true
-	r := reply{Migrate: &listening{Proto: "unix", Address: memory}, Drives: map[string]drive{}}
-	if len(keys) > 0 {
-		s.sockets[disks] = true
-		r.Migrate.Sockets = []string{disks}
-	}
-	for _, key := range keys {
-		r.Drives[key] = drive{Text: s.fills[key].Text, URI: fmt.Sprintf("nbd:unix:%s:exportname=%s", disks, at.Exports[key])}
-	}
-	return r, nil
-}
-
-// resume lets the guest go on here. From then on the guest is this cluster's.
-func (s *session) resume(ctx context.Context) error {
-	if err := s.verbs.Live.Loaded(ctx, s.Job); err != nil {
-		return err
-	}
-	if err := s.own(power.Running); err != nil {
-		return err
-	}
-	if err := s.verbs.Live.TakeOver(ctx, s.Job, true); err != nil {
-		s.Log.Warnf("%s", err) // the agent will do it
-	}
-	return nil
-}
-
-// discard ends the QEMU that waits here.
-func (s *session) discard(ctx context.Context) error {
-	if s.Text(keyStarted) != "1" || s.Text(keyArrived) != "" {
-		return nil
-	}
-	if err := s.verbs.Live.Discard(ctx, s.Job); err != nil {
-		return err
-	}
-	return s.Keep(keyStarted, "0")
 }

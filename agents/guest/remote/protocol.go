@@ -16,14 +16,18 @@ import (
 	"etcpve/cfs/layout"
 )
 
-// version is that of the commands. One end may be older than the other by as much as
-// the other says.
-const version = 2
+// Versions of the commands. The target names the ones that it takes, and the source chooses.
+const (
+	version       = 3
+	oldestVersion = 2
+	identitySince = 3 // the command identity, and a uid in the configuration
+)
 
 // Commands of the sender. Those that fill a volume, a disk or the memory name a
 // socket, to which a connection of its own leads.
 const (
 	cmdVersion   = "version"
+	cmdIdentity  = "identity" // the guest's uid
 	cmdLimit     = "bwlimit"
 	cmdImport    = "disk-import"       // a volume out of the stream that follows
 	cmdImported  = "query-disk-import" // has it come?
@@ -53,6 +57,10 @@ type command struct {
 	AllowRename   number         `json:"allow_rename,omitempty"`
 	Drive         map[string]any `json:"drive,omitempty"`
 	Sparse        number         `json:"sparse,omitempty"` // runs of zeros are encoded; only if the reply to version has offered it
+
+	// identity
+	UID         string `json:"uid,omitempty"`
+	AllowNewUID number `json:"allow-new-uid,omitempty"`
 
 	// config
 	Conf     string `json:"conf,omitempty"`
@@ -121,6 +129,8 @@ type reply struct {
 	Sparse number `json:"sparse,omitempty"` // volumes may come with runs of zeros encoded; Proxmox VE and older releases do not say so
 	Limit  number `json:"bwlimit,omitempty"`
 	Ticket string `json:"ticket,omitempty"`
+
+	Identity *adoption `json:"identity,omitempty"`
 
 	// disk-import, query-disk-import
 	Socket string `json:"socket,omitempty"`

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"etcpve/agents/guest/guestkit"
@@ -24,6 +24,8 @@ const (
 	keyStarted = "started" // a QEMU waits here
 	keyArrived = "arrived" // the guest is this cluster's; says what it shall do
 	keyRules   = "rules"   // it has a firewall here
+
+	keyComplete = "complete" // all of a container is here, so the source may count it as handed over
 )
 
 // Waits.
@@ -49,17 +51,33 @@ type session struct {
 	run     power.State      // what it shall do here
 	arrived bool             // it is this cluster's
 	ended   bool             // nothing is taken any more
+
+	hasIdentity bool             // the source has sent its uid
+	sizes       map[string]int64 // of the fills, in bytes
+	unknown     *guest.Problem   // a setting that this release does not know
+
+	waiting      *Waiting // nil unless a QEMU waits for it
+	relays       sync.WaitGroup
+	cancelRelays context.CancelFunc
+}
+
+func (v Verbs) newSession(j job.Job) *session {
+	return &session{
+		Job: j, verbs: v, caller: j.Text(KeyCaller), run: power.Stopped,
+		made: map[string]bool{}, fills: map[string]drive{}, sizes: map[string]int64{}, sockets: map[string]bool{},
+	}
 }
 
 // receive takes a guest from another cluster.
 func (v Verbs) receive(ctx context.Context, j job.Job) error {
-	s := &session{Job: j, verbs: v, caller: j.Text(KeyCaller), made: map[string]bool{}, fills: map[string]drive{}, sockets: map[string]bool{}, run: power.Stopped}
+	s := v.newSession(j)
 	empty := guest.New(j.Kind, j.VMID)
 	empty.Main.Set("lock", guestkit.LockCreate)
 	if err := j.Create(ctx, empty); err != nil {
 		return err
 	}
 	err := s.talk(ctx)
+	err = errors.Join(err, s.endRelays(ctx))
 	if ctx.Err() != nil {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), settleWait)
@@ -72,11 +90,6 @@ func (v Verbs) receive(ctx context.Context, j job.Job) error {
 		return nil // whatever has become of the connection
 	}
 	return errors.Join(fmt.Errorf("the migration ended before the %s was transferred", guestkit.Noun(j.Kind)), err)
-}
-
-// socket is where this task listens for the API to connect the other cluster.
-func (s *session) socket(ending string) string {
-	return filepath.Join(s.verbs.RunDir, fmt.Sprintf("%d.%s", s.VMID, ending))
 }
 
 // listen waits for one connection at a time; a ticket is to be had for the socket.
@@ -103,7 +116,7 @@ func accept(ctx context.Context, l net.Listener, limit time.Duration) (net.Conn,
 
 // talk does what the other cluster asks for, until it hangs up.
 func (s *session) talk(ctx context.Context) error {
-	path := s.socket("mtunnel")
+	path := s.verbs.socket(s.VMID, commandSocket)
 	l, err := s.listen(path)
 	if err != nil {
 		return err
@@ -167,7 +180,10 @@ func (s *session) answer(ctx context.Context, c command) (reply, error) {
 	}
 	switch c.Cmd {
 	case cmdVersion:
-		return reply{API: version, Sparse: 1}, nil
+		return s.versions(), nil
+	case cmdIdentity:
+		a, err := s.adopt(ctx, c.UID, c.AllowNewUID != 0)
+		return reply{Identity: a}, err
 	case cmdLimit:
 		return s.limit(ctx, c), nil
 	case cmdTicket:
@@ -194,14 +210,27 @@ func (s *session) answer(ctx context.Context, c command) (reply, error) {
 	case cmdUnlock:
 		return reply{}, s.arrive(ctx)
 	case cmdQuit:
-		s.ended = true
-		s.dropIntake()
-		if c.Cleanup == 0 {
-			return reply{}, nil
-		}
-		return reply{}, settle(ctx, s.verbs, s.Job)
+		return reply{}, s.quit(ctx, c.Cleanup != 0)
 	}
 	return reply{}, fmt.Errorf("unknown command '%s' given", c.Cmd)
+}
+
+// quit takes no more commands. With cleanup, it removes a guest that has not arrived.
+func (s *session) quit(ctx context.Context, cleanup bool) error {
+	s.ended = true
+	s.dropIntake()
+	if !cleanup {
+		return nil
+	}
+	if err := s.endRelays(ctx); err != nil {
+		s.Log.Printf("%s", err)
+	}
+	if s.Bool(keyComplete) {
+		if err := s.Keep(keyComplete, "0"); err != nil {
+			return err
+		}
+	}
+	return settle(ctx, s.verbs, s.Job)
 }
 
 // limit tells how fast the storages here may be filled.
@@ -250,6 +279,10 @@ func (s *session) arrive(ctx context.Context) error {
 		return errors.New("the source cluster has not sent the incoming guest's configuration yet")
 	}
 	if s.run == power.Stopped && s.Text(keyStarted) == "1" {
+		// Proxmox VE asks for this also after a failed resume, and may then delete its own disks.
+		if err := s.verbs.Live.Loaded(ctx, s.Job); err != nil {
+			return err
+		}
 		s.run = power.Paused // nobody has let it go on: it was paused there
 	}
 	if err := s.own(s.run); err != nil {
@@ -266,6 +299,9 @@ func (s *session) arrive(ctx context.Context) error {
 // nothing of it is left. It may be repeated.
 func settle(ctx context.Context, v Verbs, j job.Job) error {
 	arrived := j.Text(keyArrived)
+	if arrived == "" && j.Bool(keyComplete) {
+		return keepLocked(ctx, j)
+	}
 	if arrived == "" {
 		if j.Text(keyStarted) == "1" {
 			if err := v.Live.Discard(ctx, j); err != nil {
@@ -292,6 +328,19 @@ func settle(ctx context.Context, v Verbs, j job.Job) error {
 	return j.RemoveLock(ctx, j.VMID, guestkit.LockCreate)
 }
 
+// keepLocked keeps a container whose source has fallen silent after the configuration. From that moment on,
+// Proxmox VE may delete its own copy without another answer from here.
+func keepLocked(ctx context.Context, j job.Job) error {
+	j.Log.Warnf("all of %s is here, but the source has not confirmed the migration, so it is kept stopped and locked. "+
+		"If the source no longer runs it, run '%s unlock %d'; otherwise unlock and destroy it", j.Name(), guestkit.Tool(j.Kind), j.VMID)
+	return job.Gone(j.Edit(ctx, j.VMID, func(c *guest.Config) error {
+		if c.Main.Get("lock") == guestkit.LockCreate {
+			c.Main.Set("lock", guestkit.LockMigrate)
+		}
+		return nil
+	}))
+}
+
 // forgetRules removes the firewall that came with a guest, while the guest is there to say
 // whose it is: the next one of that VMID would have it.
 func forgetRules(ctx context.Context, j job.Job) error {
@@ -303,4 +352,11 @@ func forgetRules(ctx context.Context, j job.Job) error {
 }
 
 // repairReceive ends what an agent that died had begun.
-func (v Verbs) repairReceive(ctx context.Context, j job.Job) error { return settle(ctx, v, j) }
+func (v Verbs) repairReceive(ctx context.Context, j job.Job) error {
+	if c, err := j.Load(ctx, j.VMID); err == nil && c.Main.Get("lock") == guestkit.LockCreate {
+		for _, ending := range []string{commandSocket, volumeSocket, memorySocket, diskSocket} {
+			_ = os.Remove(v.socket(j.VMID, ending)) // most are not there
+		}
+	}
+	return settle(ctx, v, j)
+}

@@ -37,8 +37,8 @@ func newSession(t *testing.T) *session {
 		return &method.Call{Caller: method.Caller{User: caller}, Rights: sender{}}, nil
 	}
 	v := Verbs{Kind: layout.QEMU, Job: at.Job, RunDir: at.RunDir, Live: noQEMU{}, Local: func(*guest.Config) []string { return nil }, As: as}
-	s := &session{verbs: v, caller: "ann@pve", made: map[string]bool{"store:500/vm-500-disk-0.raw": true}, fills: map[string]drive{}, sockets: map[string]bool{}, run: "stopped"}
-	s.Job = at.Job(500, map[string]string{KeyBridges: "vmbr0"}, &task.Log{})
+	s := v.newSession(at.Job(500, map[string]string{KeyCaller: "ann@pve", KeyBridges: "vmbr0", KeyStorages: "store"}, &task.Log{}))
+	s.made["store:500/vm-500-disk-0.raw"] = true
 	s.write(t, "nodes/n1/qemu-server/500.conf", "lock: create\n")
 	s.write(t, "storage.cfg", "dir: store\n\tpath "+t.TempDir()+"\n\tcontent images,snippets\n")
 	return s

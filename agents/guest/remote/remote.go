@@ -75,8 +75,9 @@ type Source interface {
 
 // A Target is the end at which a running guest arrives.
 type Target interface {
-	// Start starts the process that waits for the state of a guest and for its drives.
-	Start(ctx context.Context, j job.Job, c *guest.Config, on guestkit.Hardware, drives []string) (Sockets, error)
+	// Start starts the process that waits for the state of a guest and for its drives, whose
+	// sizes in bytes are given by key.
+	Start(ctx context.Context, j job.Job, c *guest.Config, on guestkit.Hardware, drives map[string]int64) (Waiting, error)
 	// Loaded fails unless the state has arrived.
 	Loaded(ctx context.Context, j job.Job) error
 	// TakeOver activates the disks of the guest that has arrived, and with run resumes it.
@@ -97,10 +98,14 @@ type Transfer struct {
 	Memory, Disks func(context.Context, net.Conn) error
 }
 
-// Sockets say where the state of a guest is expected.
-type Sockets struct {
-	Memory, Disks string
-	Exports       map[string]string // NBD names by the keys of drives
+// Waiting is a process that waits for the state of a guest.
+type Waiting struct {
+	// Memory and Disks join a connection of the other cluster with it.
+	Memory, Disks func(context.Context, net.Conn) error
+	// Failure returns why it could not load the state, if it has tried.
+	Failure func(context.Context) error
+
+	Exports map[string]string // NBD names by the keys of drives
 }
 
 // Handlers returns the tasks of within, which move guests within the cluster, so that

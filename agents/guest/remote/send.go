@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -131,14 +132,11 @@ func (s *sending) connect(ctx context.Context) error {
 		return err
 	}
 	s.line = newAsker(conn)
-	r, err := s.line.ask(ctx, command{Cmd: cmdVersion})
-	if err == nil && (version < r.API-r.Age || version > r.API) {
-		err = fmt.Errorf("the target cluster uses version %d of the migration protocol, but this node uses %d; upgrade the older side", r.API, version)
-	}
-	if err == nil {
-		s.sparse, err = r.Sparse, s.speed(ctx)
+	if err = s.introduce(ctx); err == nil {
+		err = s.speed(ctx)
 	}
 	if err != nil {
+		s.abort(ctx)
 		s.line.close()
 	}
 	return err
@@ -255,9 +253,15 @@ func (s *sending) abort(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortWait)
 	defer cancel()
-	if _, err := s.line.ask(ctx, command{Cmd: cmdQuit, Cleanup: 1}); err != nil {
-		// It undoes it by itself when it is left alone.
-		s.Log.Printf("remote: %s", err)
+	commands := []command{{Cmd: cmdQuit, Cleanup: 1}}
+	if s.p.online && s.Text(keyRan) != "" { // its answer says why QEMU has failed there
+		commands = slices.Insert(commands, 0, command{Cmd: cmdStop})
+	}
+	for _, c := range commands {
+		if _, err := s.line.ask(ctx, c); err != nil {
+			// It undoes it by itself when it is left alone.
+			s.Log.Printf("remote: %s", err)
+		}
 	}
 }
 

@@ -29,6 +29,7 @@ type Conn struct {
 
 // Accept makes a connection of a request. It has the life of ctx.
 func Accept(ctx context.Context, w http.ResponseWriter, r *http.Request) (*Conn, error) {
+	r.Header.Set("Connection", "Upgrade") // the tunnel of Proxmox VE leaves it out
 	c, err := websocket.Accept(w, r, &websocket.AcceptOptions{Subprotocols: []string{protocol}})
 	if err != nil {
 		return nil, fmt.Errorf("websocket: %w", err)

@@ -126,19 +126,18 @@ func (l live) Send(ctx context.Context, m *move.Move) error {
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer end()
-	if err := vm.Relay(relays, &running, livecopy.Disks, joiner(m, move.AskDisk)); err != nil {
-		return err
-	}
-	if err := vm.Mirror(ctx, disks, m.Limit); err != nil {
-		return err
-	}
-	marks := vm.ListMarks(ctx, l.effect)
-	send := func(ctx context.Context, onPause func()) error { return l.sendState(ctx, m, vm, onPause) }
-	if vm.Channels > 0 {
-		err = vm.SendOver(ctx, livecopy.StateLimit(m.Config, m.Limit), channelOpener(m), send)
-	} else if err = vm.Relay(relays, &running, livecopy.Memory, joiner(m, move.AskMemory)); err == nil { // to an older release
-		err = send(ctx, func() {})
-	}
+	var marks []fleece.Marks
+	err = vm.WhileMirroring(ctx, livecopy.Mirrors{Drives: disks, Limit: m.Limit, Join: joiner(m, move.AskDisk)}, func(ctx context.Context) error {
+		marks = vm.ListMarks(ctx, l.effect)
+		send := func(ctx context.Context, onPause func()) error { return l.sendState(ctx, m, vm, onPause) }
+		if vm.Channels > 0 {
+			return vm.SendOver(ctx, livecopy.StateLimit(m.Config, m.Limit), channelOpener(m), send)
+		}
+		if err := vm.Relay(relays, &running, livecopy.Memory, joiner(m, move.AskMemory)); err != nil { // to an older release
+			return err
+		}
+		return send(ctx, func() {})
+	})
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net"
 
 	"etcpve/agents/guest/job"
@@ -11,6 +12,7 @@ import (
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/qemu"
 	"etcpve/agents/qemu/live/livecopy"
+	"etcpve/agents/qemu/live/state"
 )
 
 // arrivals are QEMUs that wait for a VM.
@@ -29,29 +31,48 @@ func (a arrivals) Start(ctx context.Context, j job.Job, q move.Request) (channel
 	}
 	vm := machine(j)
 	vm.Channels = min(q.Channels, livecopy.MostChannels())
-	return vm.Channels, vm.Open(ctx, v.Config, q.Disks)
+	drives := map[string]int64{}
+	for _, key := range q.Disks {
+		drives[key] = 0 // the source writes only as much as it has
+	}
+	return vm.Channels, vm.Open(ctx, v.Config, drives)
 }
 
 // Join connects the other node with a socket of QEMU.
 func (arrivals) Join(ctx context.Context, j job.Job, c *tunnel.Conn, ask string) error {
-	channel := livecopy.Memory
+	vm, channel := machine(j), livecopy.Memory
 	if ask == move.AskDisk {
 		channel = livecopy.Disks
 	}
-	local, err := (&net.Dialer{}).DialContext(ctx, "unix", machine(j).Socket(channel))
+	local, release, err := vm.Connect(ctx, channel)
 	if err != nil {
 		return err
 	}
-	defer local.Close()
-	defer context.AfterFunc(ctx, func() { local.Close() })()
-	if ask != move.AskChannel {
+	defer release()
+	filtered := stateConn{local, state.WithoutPrivateSection(local)}
+	switch ask {
+	case move.AskDisk:
 		return c.Join(local)
+	case move.AskMemory:
+		err = c.Join(filtered)
+	default:
+		if err = c.Send(struct{}{}); err == nil {
+			err = c.Deliver(filtered)
+		}
 	}
-	if err := c.Send(struct{}{}); err != nil {
-		return err
+	if err != nil {
+		return vm.ExplainExit(ctx, err)
 	}
-	return c.Deliver(local)
+	return nil
 }
+
+// A stateConn is a connection to QEMU whose writes pass a filter.
+type stateConn struct {
+	*net.UnixConn
+	filter io.Writer
+}
+
+func (c stateConn) Write(p []byte) (int, error) { return c.filter.Write(p) }
 
 // Loaded fails unless QEMU has the state, and gives it the dirty bitmaps that follow that.
 func (arrivals) Loaded(ctx context.Context, j job.Job, q move.Request) error {

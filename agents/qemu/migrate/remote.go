@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 
@@ -67,15 +68,9 @@ func (r Remote) Send(ctx context.Context, j job.Job, t remote.Transfer) error {
 	if err := vm.Relay(relays, &running, livecopy.Memory, t.Memory); err != nil {
 		return err
 	}
-	if t.Disks != nil {
-		if err := vm.Relay(relays, &running, livecopy.Disks, t.Disks); err != nil {
-			return err
-		}
-	}
-	if err := vm.Mirror(ctx, t.Drives, t.Limit); err != nil {
-		return err
-	}
-	return vm.Send(ctx, t.Config, accel, t.Limit, nil)
+	return vm.WhileMirroring(ctx, livecopy.Mirrors{Drives: t.Drives, Limit: t.Limit, Join: t.Disks}, func(ctx context.Context) error {
+		return vm.Send(ctx, t.Config, accel, t.Limit, nil)
+	})
 }
 
 // Stay cancels the migration and lets the VM go on as before.
@@ -84,18 +79,23 @@ func (r Remote) Stay(ctx context.Context, j job.Job, ran bool) error {
 }
 
 // Start starts a QEMU that waits for the state of the VM, and exports its drives.
-func (r Remote) Start(ctx context.Context, j job.Job, c *guest.Config, on guestkit.Hardware, drives []string) (remote.Sockets, error) {
+func (r Remote) Start(ctx context.Context, j job.Job, c *guest.Config, on guestkit.Hardware, drives map[string]int64) (remote.Waiting, error) {
 	settings := qemu.Settings(c)
 	delete(settings, "lock")
-	if err := r.Arrivals.Receive(ctx, qemu.Arrival{VMID: j.VMID, Config: settings, On: on}); err != nil {
-		return remote.Sockets{}, err
+	accel := "kvm" // an emulator cannot take over from it
+	if !settings.Bool("kvm", true) {
+		accel = "tcg"
+	}
+	if err := r.Arrivals.Receive(ctx, qemu.Arrival{VMID: j.VMID, Config: settings, On: on, Accel: accel}); err != nil {
+		return remote.Waiting{}, err
 	}
 	vm := machine(j)
-	at := remote.Sockets{Memory: vm.Socket(livecopy.Memory), Disks: vm.Socket(livecopy.Disks), Exports: map[string]string{}}
-	for _, key := range drives {
-		at.Exports[key] = livecopy.Export(key)
+	in := vm.Incoming()
+	w := remote.Waiting{Memory: in.Memory, Disks: in.Disks, Failure: in.Failure, Exports: map[string]string{}}
+	for key := range drives {
+		w.Exports[key] = livecopy.Export(key)
 	}
-	return at, vm.Open(ctx, settings, drives)
+	return w, vm.Open(ctx, settings, drives)
 }
 
 // Loaded fails unless QEMU has the state.
@@ -120,7 +120,14 @@ func (Remote) Trim(ctx context.Context, j job.Job) {
 	}
 }
 
-// Discard ends the QEMU that waits.
+// Discard ends the QEMU that waits, and removes its logs: the VM has never been this cluster's.
 func (r Remote) Discard(ctx context.Context, j job.Job) error {
-	return errors.Join(machine(j).CloseDisks(ctx), r.Arrivals.Discard(ctx, j.VMID))
+	if err := errors.Join(machine(j).CloseDisks(ctx), r.Arrivals.Discard(ctx, j.VMID)); err != nil {
+		return err
+	}
+	logs, err := filepath.Glob(cmdline.RunFile(node.Of(j).RunDir, j.VMID, "*log"))
+	for _, name := range logs {
+		err = errors.Join(err, os.RemoveAll(name))
+	}
+	return err
 }

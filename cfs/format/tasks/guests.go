@@ -126,6 +126,7 @@ func RemoteMigrateKeys(kind layout.Kind) schema.Keys {
 		"target-bridge":   schema.Named("bridge-pair-list").Must().Help("Bridges on the target cluster: SOURCE:TARGET pairs, a single bridge for all remaining interfaces, or 1 to keep the same bridge names."),
 		"target-storage":  schema.Named("storage-pair-list").Must().Help("Storages on the target cluster: SOURCE:TARGET pairs, a single storage for all remaining volumes, or 1 to keep the same storage names."),
 		"delete":          schema.Bool().Else(0).Help("Delete the guest from this cluster after a successful migration."),
+		"allow-new-uid":   schema.Bool().Else(0).Help("Give the guest a new uid if another guest of the target cluster has its own, instead of refusing."),
 	})
 }
 

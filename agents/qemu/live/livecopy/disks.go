@@ -19,11 +19,11 @@ func (e End) daemon() *storagedaemon.Daemon {
 // serveDisks lets the old QEMU fill disks which the new one has open and does not use
 // yet. The server is a process of its own: that of QEMU 7.2 takes its QEMU along when
 // a client hangs up whose disk has an I/O thread.
-func (e End) serveDisks(ctx context.Context, config cmdline.Config, drives []string) error {
+func (e End) serveDisks(ctx context.Context, config cmdline.Config, drives map[string]int64) error {
 	args := []string{"--nbd-server", "addr.type=unix,addr.path=" + storagedaemon.Escape(e.Socket(Disks))}
 	var files confine.Files
-	for _, key := range drives {
-		disk, err := e.disk(ctx, config, key, &files)
+	for key, bytes := range drives {
+		disk, err := e.disk(ctx, config, key, bytes, &files)
 		if err != nil {
 			return fmt.Errorf("%s: %w", key, err)
 		}
@@ -35,7 +35,7 @@ func (e End) serveDisks(ctx context.Context, config cmdline.Config, drives []str
 }
 
 // disk is how the server opens and offers one; its files are added.
-func (e End) disk(ctx context.Context, config cmdline.Config, key string, files *confine.Files) ([]string, error) {
+func (e End) disk(ctx context.Context, config cmdline.Config, key string, bytes int64, files *confine.Files) ([]string, error) {
 	o, err := config.Options(key, "file")
 	if err != nil {
 		return nil, err
@@ -60,7 +60,12 @@ func (e End) disk(ctx context.Context, config cmdline.Config, key string, files 
 	if err != nil {
 		return nil, err
 	}
-	offered, err := json.Marshal(map[string]any{"type": "nbd", "id": Export(key), "node-name": Export(key), "name": Export(key), "writable": true})
+	node := Export(key)
+	if bytes > 0 { // the storage may have rounded the size up, and a mirror refuses a larger target
+		node = "exact-" + key
+		opened = append(opened, "--blockdev", fmt.Sprintf("driver=raw,node-name=%s,file=%s,size=%d,discard=unmap", node, Export(key), bytes))
+	}
+	offered, err := json.Marshal(map[string]any{"type": "nbd", "id": Export(key), "node-name": node, "name": Export(key), "writable": true})
 	return append(opened, "--export", string(offered)), err
 }
 

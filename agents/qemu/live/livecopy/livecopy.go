@@ -2,13 +2,10 @@
 // and device state.
 //
 // Each QEMU uses local sockets only, which the caller connects. The source mirrors its disks to the
-// target's NBD server until the guest is paused. Socket and export names are those of Proxmox VE.
+// target's NBD server until the guest is paused. Export names are those of Proxmox VE.
 package livecopy
 
 import (
-	"fmt"
-	"path/filepath"
-
 	"etcpve/agents/kit/task"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/node"
@@ -28,17 +25,12 @@ type Channel string
 
 // The channels between both.
 const (
-	Memory Channel = "migrate"     // the state, as QEMU sends it
-	Disks  Channel = "nbd.migrate" // conversations with the new one's server of disks
+	Memory Channel = "incoming"     // the state, as QEMU sends it
+	Disks  Channel = "incoming-nbd" // conversations with the new one's server of disks
 )
 
 // Socket is where the new QEMU listens.
-func (e End) Socket(c Channel) string {
-	if c == Disks {
-		return filepath.Join(e.RunDir, fmt.Sprintf("%d_%s", e.VMID, Disks))
-	}
-	return cmdline.RunFile(e.RunDir, e.VMID, string(c))
-}
+func (e End) Socket(c Channel) string { return cmdline.RunFile(e.RunDir, e.VMID, string(c)) }
 
 // Export names a drive on the server of disks.
 func Export(key string) string { return "drive-" + key }

@@ -74,9 +74,9 @@ func copyJob(key string) string { return jobPrefix + key }
 
 const jobPrefix = "migrate-"
 
-// Mirror lets the old QEMU copy drives to the new one, at most limit bytes a second
-// each, and returns when all writes go to both.
-func (e End) Mirror(ctx context.Context, drives []string, limit int64) error {
+// mirror lets the old QEMU copy drives to the new one, at most limit bytes a second each, and returns
+// when all writes go to both. It calls onBlocking when the guest's writes begin to wait for the target.
+func (e End) mirror(ctx context.Context, drives []string, limit int64, onBlocking func()) error {
 	if len(drives) == 0 {
 		return nil
 	}
@@ -92,7 +92,18 @@ func (e End) Mirror(ctx context.Context, drives []string, limit int64) error {
 		return err
 	}
 	e.Log.Printf("copying disks: %s", strings.Join(drives, ", "))
-	return e.awaitCopies(ctx, "ready")
+	if err := e.awaitCopies(ctx, "ready"); err != nil {
+		return err
+	}
+	isBlocking, err := e.blockWrites(ctx, drives)
+	if err != nil {
+		return err
+	}
+	if !isBlocking {
+		return nil
+	}
+	onBlocking()
+	return e.awaitSynced(ctx)
 }
 
 func (e End) mirrorOne(ctx context.Context, q *monitor.Monitor, key string, limit int64) error {

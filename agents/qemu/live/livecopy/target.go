@@ -7,13 +7,15 @@ import (
 	"time"
 
 	"etcpve/agents/kit/wait"
+	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/live/state"
 	"etcpve/agents/qemu/machine/cmdline"
 )
 
 // Open lets a QEMU that was started to wait take disks and the state of the VM.
-// The drives are those to be filled; config is what QEMU was started with.
-func (e End) Open(ctx context.Context, config cmdline.Config, drives []string) error {
+// The drives are those to be filled, by key, with the bytes that the source expects of each, or 0 for the
+// whole volume. config is what QEMU was started with.
+func (e End) Open(ctx context.Context, config cmdline.Config, drives map[string]int64) error {
 	// Disks are taken over after the hand-over, not before: until then the other
 	// QEMU may get them back.
 	err := e.Command(ctx, e.VMID, "migrate-set-capabilities", map[string]any{"capabilities": []map[string]any{
@@ -36,24 +38,40 @@ const loadWait = 2 * time.Minute
 
 // Loaded waits until the state of the VM is loaded, and closes what filled its disks.
 func (e End) Loaded(ctx context.Context) error {
+	if err := e.awaitLoad(ctx); err != nil {
+		return err
+	}
+	e.Channels = 0 // an agent of an older release would not reset it for a snapshot
+	return errors.Join(e.setChannels(ctx), e.CloseDisks(ctx))
+}
+
+func (e End) awaitLoad(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, loadWait)
 	defer cancel()
 	for {
 		var p progress
-		if err := e.Command(ctx, e.VMID, "query-migrate", nil, &p); err != nil {
-			return err
+		if err := e.talk(ctx, "query-migrate", nil, &p); err != nil {
+			return e.ExplainExit(ctx, err)
 		}
 		switch p.Status {
 		case "completed":
-			e.Channels = 0 // an agent of an older release would not reset it for a snapshot
-			return errors.Join(e.setChannels(ctx), e.CloseDisks(ctx))
+			return nil
 		case "failed":
-			return fmt.Errorf("loading the VM state failed: %s", p.Error)
+			return e.ExplainExit(ctx, fmt.Errorf("loading the VM state failed: %s", p.Error))
 		}
 		if err := wait.Sleep(ctx, state.PollInterval(0)); err != nil {
 			return err
 		}
 	}
+}
+
+// ExplainExit returns the new QEMU's own reason if that has exited, and otherwise the failure.
+func (e End) ExplainExit(ctx context.Context, failure error) error {
+	hasEnded, _ := e.HasEnded(ctx, e.VMID) // false if it cannot be told
+	if said := record.Dir(e.RunDir).LastLog(e.VMID); hasEnded && said != "" {
+		return fmt.Errorf("QEMU on node '%s' could not load the VM's state: %s", e.Files.Node, said)
+	}
+	return failure
 }
 
 // TakeDisks activates the disks of a paused VM after its hand-over. QEMU would do that

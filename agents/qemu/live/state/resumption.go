@@ -2,11 +2,14 @@ package state
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"etcpve/agents/qemu/machine"
 	"etcpve/agents/qemu/machine/cmdline"
+	"etcpve/cfs/format/lazyregexp"
 )
 
 // A Resumption is a saved state and what it needs. Without a state it is what one
@@ -42,6 +45,23 @@ func (r Resumption) pinned() bool { return r.ProxmoxMachine() != "" || !r.Waits(
 
 // Waits reports whether QEMU has to wait for a state.
 func (r Resumption) Waits() bool { return r.Volume != "" || r.Arrives }
+
+var machineVersion = lazyregexp.New(`-(\d+\.\d+)`)
+
+// CheckQEMU refuses a node's QEMU that is older than the machine of the state. A VM that boots would get
+// an older machine, but a state fits only its own.
+func (r Resumption) CheckQEMU(qemu machine.Version, node string) error {
+	found := machineVersion.FindStringSubmatch(r.Machine)
+	if found == nil || !r.Waits() {
+		return nil
+	}
+	needed := machine.VersionOf(found[1])
+	if qemu.AtLeast(needed.Major, needed.Minor) {
+		return nil
+	}
+	return fmt.Errorf("the VM runs on machine version %s, but node '%s' has QEMU %s; install QEMU %[1]s or newer there "+
+		"(on Debian 13: apt install -t trixie-backports qemu-system-x86 qemu-utils)", needed, node, qemu)
+}
 
 // On returns the configuration with the hardware that the state was saved on.
 func (r Resumption) On(c cmdline.Config) cmdline.Config {

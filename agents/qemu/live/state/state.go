@@ -334,7 +334,7 @@ func Load(ctx context.Context, talk Talker, socket, from string) error {
 	sent := make(chan error, 1)
 	go func() {
 		// QEMU knows where its stream ends and hangs up; the volume is longer.
-		_, err := io.Copy(conn, file)
+		_, err := io.CopyBuffer(WithoutPrivateSection(conn), struct{ io.Reader }{file}, make([]byte, 1<<20))
 		sent <- err
 	}()
 	for {
