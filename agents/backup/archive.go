@@ -287,7 +287,7 @@ func (b Backups) expand(ctx context.Context, template string, j job.Job) (string
 			cluster = cmp.Or(d.Cluster, cluster)
 		}
 	}
-	values := map[string]string{"cluster": cluster, "guestname": guestName(j, c), "node": b.Node, "vmid": fmt.Sprint(j.VMID)}
+	values := map[string]string{"cluster": cluster, "guestname": guestName(j, c), "node": b.Node, "uid": c.Main.Identity().UID, "vmid": fmt.Sprint(j.VMID)}
 	var out strings.Builder
 	for rest := template; rest != ""; {
 		switch {
@@ -303,7 +303,7 @@ func (b Backups) expand(ctx context.Context, template string, j job.Job) (string
 			variable, after, ok := strings.Cut(rest[2:], "}}")
 			value, known := values[variable]
 			if !ok || !known {
-				return "", fmt.Errorf("'{{%s}}' is none of {{cluster}}, {{guestname}}, {{node}}, {{vmid}}", variable)
+				return "", fmt.Errorf("'{{%s}}' is none of {{cluster}}, {{guestname}}, {{node}}, {{uid}}, {{vmid}}", variable)
 			}
 			out.WriteString(value)
 			rest = after

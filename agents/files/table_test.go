@@ -10,7 +10,7 @@ import (
 )
 
 // rootOnly are the beginnings of the paths in the table of files that no privilege gives access to.
-var rootOnly = []string{"priv/", "gitops.cfg", "cloud-images.cfg", "aplinfo.cfg", "ceph.conf", "sdn/", "corosync.conf.new", "vzdump.cron", "virtual-guest/profiles.cfg", "nodes/n1/tasks/"}
+var rootOnly = []string{"priv/", "gitops.cfg", "cloud-images.cfg", "aplinfo.cfg", "virtual-guest/used-guest-ids", "ceph.conf", "sdn/", "corosync.conf.new", "vzdump.cron", "virtual-guest/profiles.cfg", "nodes/n1/tasks/"}
 
 func TestEveryFileInTheTableHasItsPermissions(t *testing.T) {
 	example := strings.NewReplacer("{node}", "n1", "{vmid}", "100", "{name}", "x")

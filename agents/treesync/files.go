@@ -33,8 +33,9 @@ type Files map[string][]byte
 func (f Files) Paths() []string { return slices.Sorted(maps.Keys(f)) }
 
 // notConfig are files with a format that a copy of the tree must not change: the membership of
-// the cluster and of Ceph's monitors, and the settings that say which copy and which templates are trusted.
-var notConfig = []string{corosync.File, corosync.File + ".new", cephconf.Path, definitions.GitOpsFile, aplinfo.File}
+// the cluster and of Ceph's monitors, the settings that say which copy and which templates are trusted,
+// and the VMIDs that were used.
+var notConfig = []string{corosync.File, corosync.File + ".new", cephconf.Path, definitions.GitOpsFile, aplinfo.File, layout.UsedVMIDs}
 
 // IsConfig reports whether a path is configuration: a file with a format that is neither a secret
 // nor state that the cluster keeps for itself.

@@ -33,7 +33,7 @@ var readersOfFiles = map[string]string{
 	noeffect.VM:                     "agents/qemu agents/guest agents/rest/console agents/firewall agents/network agents/ha cfs/format/guest",
 	noeffect.Container:              "agents/lxc agents/guest agents/rest/console agents/firewall agents/network cfs/format/guest",
 	noeffect.Node:                   "agents/node agents/guest agents/qemu agents/network",
-	"datacenter.cfg":                "cfs/format/sdn agents",
+	"datacenter.cfg":                "cfs/format/sdn cfs/format/nextid agents",
 	"storage.cfg":                   "agents/storage plugins/storage agents/backup agents/guest agents/qemu agents/wiring",
 	"jobs.cfg":                      "agents/backup agents/guest/autosnap agents/kit/jobs agents/access agents/storage agents/lxc/dump agents/qemu/dump agents/guest/job",
 	"replication.cfg":               "agents/replication agents/kit/replica",

@@ -48,6 +48,11 @@ var separationEdits = []separationEdit{
 		File: backupcron.File, Apply: func(text string) (string, error) { return backupcron.DisableAll(text), nil },
 		Notice: "the backup jobs in " + backupcron.File + jobsNotice, Remedy: jobsRemedy,
 	},
+	{
+		File: layout.ClusterID, Apply: func(string) (string, error) { return guest.NewUID() + "\n", nil },
+		Notice: "this node now has a " + layout.ClusterID + " of its own",
+		Remedy: "clients may take this node for its former cluster; remove " + layout.ClusterID + " in local mode",
+	},
 }
 
 const (

@@ -14,6 +14,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/hostfiles"
 	"etcpve/cfs/format/interfaces"
+	"etcpve/cfs/format/nextid"
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
@@ -116,6 +117,7 @@ var table = []*File{
 	sectioned("virtual-guest/cpu-models.conf", definitions.CPUModels, CPUModel),
 	sectioned(definitions.CloudImagesFile, definitions.CloudImages, CloudImage),
 	{Pattern: aplinfo.File, reader: func(path string) reader { return &whole{file: path, check: aplinfo.Check, early: true} }},
+	{Pattern: layout.UsedVMIDs, reader: func(path string) reader { return &whole{file: path, check: nextid.CheckUsed, early: true} }},
 	{Pattern: guest.ProfilesFile, Defines: []Kind{VMProfile, ContainerProfile}, Refers: []Kind{Storage, CPUModel}, reader: newProfilesReader, scan: (*scanner).profiles},
 
 	sectioned("notifications.cfg", definitions.Notifications, Target,

@@ -8,6 +8,7 @@ import (
 
 	"etcpve/cfs/command"
 	"etcpve/cfs/format/kept"
+	"etcpve/cfs/format/nextid"
 	"etcpve/cfs/format/trash"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
@@ -17,8 +18,8 @@ import (
 // guestRecordLife is for how long the entries of a removed guest are recognized.
 const guestRecordLife = 365 * 24 * time.Hour
 
-// recordLeavingGuest notes the entries that user.cfg has or has had for a guest whose VMID a command
-// frees. That alone takes no right away, so it is harmless if the guest stays.
+// recordLeavingGuest notes what must not be forgotten of a guest whose VMID a command frees. It is
+// harmless if the guest stays.
 func (k *Keeper) recordLeavingGuest(c *command.Command) {
 	if c.Op != command.Remove && c.Op != command.Rename {
 		return
@@ -27,6 +28,24 @@ func (k *Keeper) recordLeavingGuest(c *command.Command) {
 	if to, _ := layout.GuestOf(c.To); !isGuest || to.VMID == g.VMID {
 		return
 	}
+	k.recordUsedVMID(g)
+	k.recordPermissions(g)
+}
+
+// recordUsedVMID lists a guest's VMID for the option next-id, whether or not that is set yet.
+// A creation that has failed does not use its VMID up, and a tree without agents needs no list.
+func (k *Keeper) recordUsedVMID(g layout.Guest) {
+	dir, _ := layout.Split(layout.UsedVMIDs)
+	if _, isInUse := k.Tree.Lookup(dir); !isInUse || trash.IsReservation(g, k.read(g.Path())) {
+		return
+	}
+	if err := k.edit(layout.UsedVMIDs, func(old string) (string, error) { return nextid.WithUsed(old, g.VMID), nil }); err != nil {
+		k.Log.Warn("cannot record the VMID of a removed guest as used", "vmid", g.VMID, "err", err) // deleting must stay a way out of a full tree
+	}
+}
+
+// recordPermissions notes the entries that user.cfg has or has had for a guest. That alone takes no right away.
+func (k *Keeper) recordPermissions(g layout.Guest) {
 	guest, users, now := kept.GuestWith(g.VMID), k.read(user.File), k.Now().Unix()
 	entries := slices.DeleteFunc(k.entriesEverWith(guest.Name()), func(e kept.Entry) bool { return !e.GrantsOn(guest) })
 	if len(entries) == 0 {

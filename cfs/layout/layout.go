@@ -36,6 +36,12 @@ const LockDir = "priv/lock"
 // GossipKey is the optional file whose content goes into the key that encrypts the nodes' gossip.
 const GossipKey = "priv/gossip.key"
 
+// ClusterID is the read-only file with the cluster's random identifier.
+const ClusterID = "cluster-id"
+
+// UsedVMIDs is the list of the VMIDs that guests have had.
+const UsedVMIDs = "virtual-guest/used-guest-ids"
+
 // PowerDir holds the desired run state of each guest in a file named after its VMID.
 const PowerDir = "power"
 
@@ -195,6 +201,8 @@ func Mode(path string, dir bool) uint32 {
 		mode = 0o755
 	} else if _, name := Split(path); isScript(name) {
 		mode = 0o740
+	} else if path == ClusterID {
+		mode = 0o440
 	}
 	if IsPrivate(path) {
 		mode &= 0o700

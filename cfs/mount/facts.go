@@ -102,7 +102,7 @@ func (m *rules) keepFacts(cancel <-chan struct{}, c *command.Command, current []
 			m.cfg.Log.Warn("cannot note in the guest's record what a save has kept", "path", c.Path, "err", err)
 		}
 	}
-	if len(kept) == 0 {
+	if len(kept) == 0 && content == string(c.Data) {
 		return false
 	}
 	for _, k := range kept {

@@ -1,6 +1,7 @@
 package mount
 
 import (
+	"errors"
 	"etcpve/cfs/command"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/mount/origin"
@@ -45,9 +46,16 @@ func (m *rules) checkAllowed(c *command.Command) error {
 	if m.cfg.Protect == nil {
 		return nil
 	}
-	reason := m.cfg.Protect(c)
-	if reason == "" {
-		return nil
+	if reason := m.cfg.Protect(c); reason != "" {
+		return m.refuse(c, reason)
+	}
+	return nil
+}
+
+// refuse returns the error for a command, and shows the reason in .rejected. A transaction reports it itself.
+func (m *rules) refuse(c *command.Command, reason string) error {
+	if m.isStaged {
+		return errors.New(reason)
 	}
 	err := m.judge().Refuse(c.Path, c.UID, []text.Error{{File: c.Path, Message: reason}})
 	// For EINVAL, rm -f says nothing and mv blames a subdirectory.

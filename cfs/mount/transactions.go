@@ -3,7 +3,6 @@ package mount
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"slices"
 	"time"
@@ -15,7 +14,6 @@ import (
 	"etcpve/cfs/layout/txdir"
 	"etcpve/cfs/mount/bell"
 	"etcpve/cfs/mount/origin"
-	"etcpve/cfs/mount/review"
 	"etcpve/cfs/mount/transaction"
 	"etcpve/cfs/mount/txfs"
 	"etcpve/cfs/mount/virtual"
@@ -101,9 +99,6 @@ func (m *Mount) rulesOn(stage *tree.Stage) transaction.Rules {
 				_, err = r.proposeWrite(nil, c, origin.Remote)
 			default:
 				_, err = r.proposeSave(nil, c, origin.Remote)
-			}
-			if errors.Is(err, review.ErrRefused) || errors.Is(err, errProtected) {
-				return errors.New(g.Protect(c))
 			}
 			return err
 		},

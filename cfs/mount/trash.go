@@ -110,6 +110,12 @@ func (t *trashing) prepare(change guestChange) (restored *trash.Entry, err error
 		e, _ := t.cfg.Tree.Lookup(t.cause.Path)
 		a.Config, a.From = e.Data, t.cause.Path
 	}
+	if a.VMID != 0 {
+		a.By.SameProcess = t.removers.isRewriting(a.Path())
+		if err := t.checkVMID(a); err != nil {
+			return nil, err
+		}
+	}
 	left, err := t.keep(change.leaves)
 	if err == nil && left != nil && change.saved.VMID != 0 {
 		return nil, t.bin().Follow(*left, change.saved)
@@ -117,7 +123,6 @@ func (t *trashing) prepare(change guestChange) (restored *trash.Entry, err error
 	if err != nil || a.VMID == 0 {
 		return nil, err
 	}
-	a.By.SameProcess = t.removers.isRewriting(a.Path())
 	if restored, err = t.bin().Admit(a); err == nil && left != nil {
 		t.left, err = left, t.bin().Follow(*left, a.Guest)
 	}
@@ -125,6 +130,14 @@ func (t *trashing) prepare(change guestChange) (restored *trash.Entry, err error
 		t.warn(fmt.Sprintf("%s is not created: %s", a.Path(), err))
 	}
 	return restored, err
+}
+
+// checkVMID refuses a new guest with a VMID that the option next-id does not allow.
+func (t *trashing) checkVMID(a trash.Arrival) error {
+	if err := t.bin().View.CheckNewVMID(a.VMID); err != nil && t.bin().IsNewGuest(a) {
+		return t.refuse(t.cause, err.Error())
+	}
+	return nil
 }
 
 // keep adds the entry for a guest, if it is one and needs that.

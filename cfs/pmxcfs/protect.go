@@ -30,6 +30,8 @@ type protector struct {
 func (d protector) protect(c *command.Command) string {
 	switch {
 	case d.o.local:
+	case c.Path == layout.ClusterID, c.To == layout.ClusterID:
+		return d.protectClusterID(c)
 	case strings.HasPrefix(c.Path, holding.Dir+"/"), strings.HasPrefix(c.To, holding.Dir+"/"):
 		return d.protectHolder(c)
 	case c.Op == command.Write:
@@ -43,6 +45,22 @@ func (d protector) protect(c *command.Command) string {
 		return d.protectCluster(c.Path)
 	case c.Op == command.Remove, c.Op == command.Rmdir:
 		return d.protectCluster(c.Path)
+	}
+	return ""
+}
+
+// protectClusterID lets the cluster's identifier be written once. A copy of the tree may save the same one again.
+func (d protector) protectClusterID(c *command.Command) string {
+	e, exists := d.tree.Lookup(layout.ClusterID)
+	id, _ := view.New(d.tree.FS()).ClusterID() // only a directory cannot be read
+	switch {
+	case id != "" && c.Op == command.Write && bytes.Equal(c.Data, e.Data):
+	case id != "":
+		return "the identifier of the cluster is read-only; to get another one, remove it in local mode (pmxcfs -l)"
+	case c.Op == command.Write && !exists: // of two nodes that write one, only the first succeeds
+		c.Exclusive = true
+	case c.Op == command.Write:
+		c.Expect = e.Version
 	}
 	return ""
 }

@@ -180,7 +180,7 @@ type restoration struct {
 // isIdentity reports whether a file makes the cluster or a node what it is now: an older
 // one would shut others out.
 func isIdentity(path string) bool {
-	names := []string{corosync.File, "authkey.pub", "authkey.pub.old", "priv/authkey.key", "pve-root-ca.pem", "priv/pve-root-ca.key", "priv/pve-root-ca.srl", "pve-www.key", layout.GossipKey, kept.AccessFile}
+	names := []string{corosync.File, layout.ClusterID, "authkey.pub", "authkey.pub.old", "priv/authkey.key", "pve-root-ca.pem", "priv/pve-root-ca.key", "priv/pve-root-ca.srl", "pve-www.key", layout.GossipKey, kept.AccessFile}
 	return slices.Contains(names, path) || strings.HasPrefix(path, "nodes/") && strings.HasPrefix(filepath.Base(path), "pve-ssl.") || strings.HasPrefix(path, "priv/lock/")
 }
 
@@ -233,7 +233,7 @@ func (r restoration) bringBack(ctx context.Context, t *tree.Tree) (err error) {
 			powers++
 			continue
 		}
-		if e2 == nil && isGuestRecord(path) {
+		if isNewer := isGuestRecord(path) || path == layout.UsedVMIDs; e2 == nil && isNewer {
 			continue
 		}
 		if e := r.save(path, e.Data); e != nil {

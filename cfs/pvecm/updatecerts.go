@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"etcpve/cfs/cli"
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/join"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
@@ -102,7 +104,7 @@ func complete(p mountedTree) error {
 	if _, err := os.Stat(p.path(".version")); err != nil {
 		return fmt.Errorf("%s: pmxcfs is not mounted there: %w", p.mount, err)
 	}
-	for _, step := range []func() error{p.directories, p.ticketKeys, p.certificates, p.hostKeys, p.removeFormerNames} {
+	for _, step := range []func() error{p.directories, p.clusterID, p.ticketKeys, p.certificates, p.hostKeys, p.removeFormerNames} {
 		if err := step(); err != nil {
 			return err
 		}
@@ -123,6 +125,23 @@ func (p mountedTree) directories() error {
 		}
 	}
 	return nil
+}
+
+// clusterID gives a cluster without a valid identifier a new one.
+func (p mountedTree) clusterID() error {
+	tree := view.Dir(p.mount)
+	id, err := tree.ClusterID()
+	if err != nil {
+		return err
+	}
+	if id != "" {
+		return nil
+	}
+	err = p.save(layout.ClusterID, []byte(guest.NewUID()+"\n"))
+	if id, _ := tree.ClusterID(); id != "" { // another node may have been quicker
+		return nil
+	}
+	return err
 }
 
 // ticketKeys makes the keys that sign tickets and protect forms.

@@ -16,6 +16,7 @@ import (
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/format/vmlist"
 	"etcpve/cfs/layout/treefile"
 )
@@ -81,6 +82,8 @@ type member struct {
 	Online  *int    `json:"online,omitempty"`
 	Local   *int    `json:"local,omitempty"`
 	Level   *string `json:"level,omitempty"` // of support, which nodes have
+
+	ClusterID string `json:"cluster-id,omitempty"` // of the cluster, or of a node that is in none
 }
 
 func flag(truth bool) *int {
@@ -102,8 +105,12 @@ func (d domain) status(context.Context, *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	id, err := view.Dir(d.Tree).ClusterID()
+	if err != nil {
+		return nil, err
+	}
 	if !m.Cluster {
-		return []member{{Type: "node", ID: "node/" + d.Node, Name: d.Node, NodeID: new(uint32), IP: ownAddress(), Online: flag(true), Local: flag(true), Level: new(string)}}, nil
+		return []member{{ClusterID: id, Type: "node", ID: "node/" + d.Node, Name: d.Node, NodeID: new(uint32), IP: ownAddress(), Online: flag(true), Local: flag(true), Level: new(string)}}, nil
 	}
 	text, err = treefile.ReadFile(filepath.Join(d.Tree, corosync.File))
 	if err != nil {
@@ -117,7 +124,7 @@ func (d domain) status(context.Context, *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := []member{{Type: "cluster", ID: "cluster", Name: defined.Cluster, Version: defined.Version, Quorate: flag(m.Quorate)}}
+	all := []member{{Type: "cluster", ID: "cluster", Name: defined.Cluster, Version: defined.Version, Quorate: flag(m.Quorate), ClusterID: id}}
 	for _, n := range defined.Nodes {
 		if n.Witness {
 			continue

@@ -8,15 +8,18 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/method"
+	"etcpve/cfs/format/datacenter"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/nextid"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/settings"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
 	"etcpve/cfs/layout/treefile"
 )
@@ -145,27 +148,11 @@ func (d domain) setOptions(ctx context.Context, c *method.Call) error {
 			}
 			file.Delete(key)
 		}
-		if lower, upper, err := vmids(file); err != nil || lower > upper {
-			return "", method.BadParameter(map[string]string{"next-id": fmt.Sprintf("lower (%d) <= upper (%d) boundary rule broken", lower, upper)})
+		if r := nextid.RulesOf(datacenter.Parse(file.String())); r.Lower > r.Upper {
+			return "", method.BadParameter(map[string]string{"next-id": fmt.Sprintf("lower (%d) <= upper (%d) boundary rule broken", r.Lower, r.Upper)})
 		}
 		return file.String(), nil
 	})
-}
-
-// vmids is the range of which VMIDs are chosen.
-func vmids(file *settings.Document) (lower, upper uint32, err error) {
-	lower, upper = 100, 1000000
-	text, given := file.Get("next-id")
-	if !given {
-		return lower, upper, nil
-	}
-	values, err := definitions.Datacenter["next-id"].Format.Keys.Parse(text)
-	for key, to := range map[string]*uint32{"lower": &lower, "upper": &upper} {
-		if n, e := strconv.ParseUint(values[key], 10, 32); e == nil {
-			*to = uint32(n)
-		}
-	}
-	return lower, upper, err
 }
 
 // nextID finds a free VMID, or says whether one is.
@@ -178,24 +165,22 @@ func (d domain) nextID(_ context.Context, c *method.Call) (any, error) {
 	for _, g := range guests {
 		taken[g.VMID] = true
 	}
-	if vmid, err := strconv.ParseUint(c.Values["vmid"], 10, 32); err == nil { // else it was not given
-		if taken[uint32(vmid)] {
-			return nil, method.BadParameter(map[string]string{"vmid": fmt.Sprintf("VM %d already exists", vmid)})
-		}
-		return c.Values["vmid"], nil
-	}
-	file, err := d.readOptions()
+	rules, err := view.Dir(d.Tree).NextID()
 	if err != nil {
 		return nil, err
 	}
-	lower, upper, err := vmids(file)
-	if err != nil {
-		return nil, fmt.Errorf("%s: next-id: %w", optionsFile, err)
-	}
-	for id := lower; id < upper; id++ {
-		if !taken[id] {
-			return strconv.FormatUint(uint64(id), 10), nil // programs expect a text
+	if vmid, isGiven := layout.ParseVMID(c.Values["vmid"]); isGiven {
+		if taken[vmid] {
+			return nil, method.BadParameter(map[string]string{"vmid": fmt.Sprintf("VM %d already exists", vmid)})
 		}
+		if err := rules.Check(vmid); err != nil {
+			return nil, method.BadParameter(map[string]string{"vmid": err.Error()})
+		}
+		return c.Values["vmid"], nil
 	}
-	return nil, fmt.Errorf("unable to get any free VMID in range [%d, %d]", lower, upper)
+	vmid, err := rules.Next(func(vmid uint32) bool { return taken[vmid] })
+	if err != nil {
+		return nil, err
+	}
+	return fmt.Sprint(vmid), nil // programs expect a text
 }

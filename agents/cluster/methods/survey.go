@@ -161,6 +161,10 @@ func (f facts) row(record method.Record) (r *row, err error) {
 	record.Put("name", f.sample.Name)
 	record.Put("lock", f.labels.Lock)
 	record.Put("tags", f.labels.Tags)
+	record.Put("uid", f.labels.UID)
+	if f.labels.Registered != 0 {
+		record["rtime"] = f.labels.Registered
+	}
 	record.Put("hastate", f.hastate)
 	if r.plain, err = method.AppendJSON(nil, record); err != nil || f.pool == "" {
 		return r, err

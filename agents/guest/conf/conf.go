@@ -176,6 +176,9 @@ func (f Files) applyChange(e *pendingEdit, content []byte, change func(*guest.Co
 	if err := change(c); err != nil {
 		return nil, err
 	}
+	if c.Main.Identity().UID == "" { // a change that replaces all settings leaves the guest its uid
+		c.Main.SetIdentity(old.Identity())
+	}
 	if err := f.reduce(c, old); err != nil {
 		return nil, err
 	}
@@ -212,11 +215,14 @@ func (f Files) about(vmid uint32, err error) error {
 	return fmt.Errorf("%s: %w", guestkit.Label(f.Kind, vmid), err)
 }
 
-// RefuseExisting fails unless a VMID is known to be free.
-func (f Files) RefuseExisting(ctx context.Context, vmid uint32) error {
+// CheckFree fails unless a VMID is known to be free, and the option next-id allows it for a new guest.
+func (f Files) CheckFree(ctx context.Context, vmid uint32) error {
 	g, exists, err := f.Find(ctx, vmid)
 	if exists {
 		err = fmt.Errorf("%s %d already exists on node '%s'", guestkit.Noun(g.Kind), vmid, g.Node)
+	}
+	if err == nil {
+		err = f.Patiently(ctx, func() error { return view.Dir(f.Tree).CheckNewVMID(vmid) })
 	}
 	if err != nil {
 		return fmt.Errorf("unable to create %s %d - %w", guestkit.Noun(f.Kind), vmid, err)
@@ -226,7 +232,7 @@ func (f Files) RefuseExisting(ctx context.Context, vmid uint32) error {
 
 // Create writes the configuration of a new guest; a VMID that exists is refused.
 func (f Files) Create(ctx context.Context, c *guest.Config) error {
-	if err := f.RefuseExisting(ctx, c.VMID); err != nil {
+	if err := f.CheckFree(ctx, c.VMID); err != nil {
 		return err
 	}
 	name := guestkit.Noun(f.Kind)

@@ -241,7 +241,7 @@ func (a *Allocator) Plan(w Wanted, t Tracked) []Wish {
 func (a *Allocator) Apply(ctx context.Context, _ string, action Wish) error {
 	t := a.tracker(action.Kind)
 	if action.IsNew {
-		if err := t.BeginSeries(ctx, action.VMID); err != nil {
+		if err := t.Register(ctx, action.VMID); err != nil {
 			return fmt.Errorf("guest %d: %w", action.VMID, err)
 		}
 	}

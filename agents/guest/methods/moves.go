@@ -174,6 +174,9 @@ func conditions(ctx context.Context, a *Asked) (any, error) {
 	for _, node := range all {
 		switch v := placement.Check(needs, node, placement.ReadNode(a.Domain.Tree, node, sample.Node{}), placement.Migration); {
 		case node == a.Node:
+		case slices.Contains(needs.OlderNodes, node):
+			refused[node] = method.Record{"unavailable_storages": append([]string{}, v.MissingStorages...), "obstacles": v.Obstacles,
+				"guest-identity-unsupported": method.Record{"version": "9.1.0", "required-version": "9.3.0"}} // as such releases report their API
 		case v.MissingStorages != nil, v.Obstacles != nil && a.Runs(ctx): // a stopped guest needs no bridge to move
 			refused[node] = method.Record{"unavailable_storages": append([]string{}, v.MissingStorages...), "obstacles": v.Obstacles}
 		default:

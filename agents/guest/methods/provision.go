@@ -16,6 +16,7 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/user"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/treefile"
 )
@@ -43,7 +44,7 @@ func (d Domain) provisioning() []method.Method {
 	}
 }
 
-// Vacant refuses a VMID that a guest has, wherever it is.
+// Vacant refuses a VMID that a guest has, wherever it is, or that the option next-id does not allow.
 func (d Domain) Vacant(vmid uint32) error {
 	all, err := guestkit.All(d.Tree)
 	for _, g := range all {
@@ -52,7 +53,10 @@ func (d Domain) Vacant(vmid uint32) error {
 			return fmt.Errorf("unable to create %s - %s already exists on node '%s'", name, name, g.Node)
 		}
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return view.Dir(d.Tree).CheckNewVMID(vmid)
 }
 
 // HasPool refuses a pool that does not exist.

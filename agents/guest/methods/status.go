@@ -19,6 +19,7 @@ func current(ctx context.Context, a *Asked) (any, error) {
 	samples := a.Domain.on(a.Node).Samples()
 	r := method.Record(a.Domain.Driver.Figures(ctx, a.Node, a.Guest, samples[a.Guest.VMID], true))
 	maps.Copy(r, a.Domain.Driver.Abilities(a.Guest))
+	r.Put("uid", a.Guest.Main.Identity().UID)
 	if a.Domain.Care != nil {
 		r["ha"] = a.Domain.Care(a.sid())
 	}

@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/property"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
@@ -34,6 +35,8 @@ type Needs struct {
 
 	LocalDisks bool     // it cannot start without data on a local storage
 	Copies     []string // the nodes that replication has given that data, of whatever age
+
+	OlderNodes []string // the online nodes that cannot read the uid of a VM; they only warn of a container's
 
 	Excluded map[string]string // why HA's rules keep it from a node; set by the caller
 }
@@ -78,6 +81,11 @@ func ReadNeeds(tree *view.View, g layout.Guest) (n Needs, err error) {
 	} else {
 		n.CPUs = guestview.Guest{Config: c}.CPUs()
 		err = n.readDevices(tree, c.Main)
+	}
+	if g.Kind == layout.QEMU && c.Main.Identity().UID != "" {
+		if m, failure := tree.Members(); failure == nil { // what is not known does not count against a node
+			n.OlderNodes = m.Older(members.ProtocolPVE93)
+		}
 	}
 	err = errors.Join(err, n.readVolumes(tree, c))
 	return n, err

@@ -39,6 +39,9 @@ func Check(g Needs, name string, n Node, way Way) (v Verdict) {
 	if why := g.Excluded[name]; why != "" {
 		v.Obstacles = append(v.Obstacles, why)
 	}
+	if slices.Contains(g.OlderNodes, name) {
+		v.Obstacles = append(v.Obstacles, "runs an older release, which cannot read the guest's uid")
+	}
 	for _, bridge := range g.Bridges {
 		if n.ListsBridges && !slices.Contains(n.Bridges, bridge) {
 			v.Obstacles = append(v.Obstacles, "has no bridge "+bridge)

@@ -205,7 +205,7 @@ func (s *session) configure(ctx context.Context, c command) error {
 		}
 	}
 	if uid := told.Main.Identity().UID; !s.takesIdentities() {
-		dropIdentity(told)
+		told.Main.RemoveIdentity(told.Kind)
 	} else if uid != "" && !s.hasIdentity {
 		if _, err := s.adopt(ctx, uid, false); err != nil {
 			return err

@@ -9,7 +9,6 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout"
 )
 
 // An adoption says which uid a guest gets on the target.
@@ -74,14 +73,6 @@ func (s *session) editReserved(ctx context.Context, change func(*guest.Config)) 
 	})
 }
 
-// dropIdentity removes from a configuration what clusters without identities refuse.
-func dropIdentity(c *guest.Config) {
-	c.Main.SetIdentity(guest.Identity{})
-	if c.Kind == layout.LXC {
-		c.Main.Delete("meta")
-	}
-}
-
 // introduce agrees with the target on the version of the protocol, and on the guest's uid.
 func (s *sending) introduce(ctx context.Context) error {
 	r, err := s.line.ask(ctx, command{Cmd: cmdVersion})
@@ -95,7 +86,7 @@ func (s *sending) introduce(ctx context.Context) error {
 	s.sparse = r.Sparse
 	uid := s.p.config.Main.Identity().UID
 	if agreed < identitySince {
-		dropIdentity(s.p.config)
+		s.p.config.Main.RemoveIdentity(s.p.config.Kind)
 		if uid != "" {
 			s.Log.Printf("the target cluster does not know guests' identities, so %s has no uid there", s.Name())
 		}

@@ -140,6 +140,7 @@ func apply(c *guest.Config, name string) (state string, on guestkit.Hardware, er
 		}
 	}
 	copySettings(snap, c.Main)
+	c.Main.SetIdentity(old.Identity())
 	c.Main.FitProfile(old)
 	c.Main.Set("parent", name)
 	// What waited was meant for the state that is given up.

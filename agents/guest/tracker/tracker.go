@@ -23,6 +23,8 @@ import (
 	"etcpve/agents/storage/series"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/inventoryfile"
+	"etcpve/cfs/format/members"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
 )
@@ -64,8 +66,8 @@ func IsNew(c *guest.Config, r inventory.Record) bool {
 	return asksForVolumes && !hasVolumes && len(r.Volumes) == 0 && r.Backups.Continues == ""
 }
 
-// BeginSeries starts the series of backups of a guest, if that is still new.
-func (t Tracker) BeginSeries(ctx context.Context, vmid uint32) error {
+// Register starts the series of backups of a guest and gives it a uid, if the guest is still new.
+func (t Tracker) Register(ctx context.Context, vmid uint32) error {
 	return t.Files.WithLock(ctx, vmid, func(held conf.Files) error {
 		c, err := held.Load(ctx, vmid)
 		if err != nil {
@@ -74,7 +76,14 @@ func (t Tracker) BeginSeries(ctx context.Context, vmid uint32) error {
 		if r, err := inventory.Load(held.Tree, vmid); err != nil || !IsNew(c, r) {
 			return err
 		}
-		return series.Begin(ctx, held.Tree, vmid)
+		if err := series.Begin(ctx, held.Tree, vmid); err != nil {
+			return err
+		}
+		inheritsMeta := c.Main.SourceKey(c.Kind) != "" && !c.Main.Has("meta") // with a uid, from the task that creates its system
+		if inheritsMeta || !view.Dir(held.Tree).AllAnnounce(members.ProtocolPVE93) {
+			return nil
+		}
+		return job.Gone(held.Edit(ctx, vmid, func(c *guest.Config) error { return held.Identify(ctx, vmid, c.Main, c.Main.Identity().UID) }))
 	})
 }
 

@@ -153,6 +153,9 @@ func (j Work) Clone(ctx context.Context) error {
 		err = r.RenewFiles(ctx, made)
 	}
 	if err == nil {
+		err = j.Identify(ctx, k.newID, made, "")
+	}
+	if err == nil {
 		err = cmp.Or(k.firewall(ctx), k.inheritLayout(ctx), k.recordClone(ctx, made))
 	}
 	if err == nil {

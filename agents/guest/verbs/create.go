@@ -61,6 +61,9 @@ func (j Work) Create(ctx context.Context) error {
 	err = j.Fill(ctx, j.VMID, c.Main, c.Main.Keys())
 	j.Shape.End(c.Main)
 	if err == nil {
+		err = j.Identify(ctx, j.VMID, c.Main, "")
+	}
+	if err == nil {
 		err = job.CheckText(c)
 	}
 	if err == nil {
@@ -80,11 +83,11 @@ func (j Work) Create(ctx context.Context) error {
 
 // Reserve creates an empty configuration that is locked for the task, and starts the guest's series of backups.
 func (j Work) Reserve(ctx context.Context, vmid uint32, lock string) error {
-	if err := j.RefuseExisting(ctx, vmid); err != nil { // at once, even if a task works on that guest
+	if err := j.CheckFree(ctx, vmid); err != nil { // at once, even if a task works on that guest
 		return err
 	}
 	if err := j.Log.LockGuest(ctx, vmid, tasks.Exclusive); err != nil {
-		return cmp.Or(j.RefuseExisting(ctx, vmid), err)
+		return cmp.Or(j.CheckFree(ctx, vmid), err)
 	}
 	c := guest.New(j.Kind, vmid)
 	c.Main.Set("lock", lock)

@@ -181,26 +181,35 @@ func isAnotherDisk(volume, archived string, contained []guest.Volume, present ma
 	return false
 }
 
+// backup returns the volume or path that a task restores.
+func (j Work) backup() string { return cmp.Or(j.Text("ostemplate"), j.Text("archive")) }
+
+// seriesOfBackup returns the series of the backup that a task restores, and "" if it has none.
+func (j Work) seriesOfBackup(ctx context.Context) (string, error) {
+	if filepath.IsAbs(j.backup()) {
+		return series.OfArchive(j.backup()), nil
+	}
+	at, err := j.Catalog.Locate(j.backup())
+	if isListed := err == nil && at.Volume.Content == storage.Backup; !isListed {
+		return "", nil
+	}
+	listed, err := at.ListedBackup(ctx)
+	return listed.Series, err
+}
+
 // continueSeries makes the backups of a guest that is restored to its own VMID those of the new guest.
 func (j Work) continueSeries(ctx context.Context) error {
-	backup := cmp.Or(j.Text("ostemplate"), j.Text("archive"))
-	a, _ := storage.ParseArchive(backup, host.Location())
+	a, _ := storage.ParseArchive(j.backup(), host.Location())
 	if a.VMID == 0 && !j.Replaces() { // the name does not tell, so it may be the guest's own
 		return series.Adopt(ctx, j.Tree, j.VMID, 0)
 	}
 	if a.VMID != j.VMID {
 		return nil
 	}
-	name := ""
-	if filepath.IsAbs(backup) {
-		name = series.OfArchive(backup)
-	} else if at, err := j.Catalog.Locate(backup); err == nil && at.Volume.Content == storage.Backup {
-		listed, err := at.ListedBackup(ctx)
-		if err != nil {
-			j.Log.Warnf("the guest's earlier backups will count as those of another guest: %s", err)
-			return nil
-		}
-		name = listed.Series
+	name, err := j.seriesOfBackup(ctx)
+	if err != nil {
+		j.Log.Warnf("the guest's earlier backups will count as those of another guest: %s", err)
+		return nil
 	}
 	if name == "" {
 		return series.Adopt(ctx, j.Tree, j.VMID, a.Created.Unix())

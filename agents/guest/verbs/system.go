@@ -34,6 +34,9 @@ func (j Work) CreateSystem(ctx context.Context, build Builder) error {
 		return err
 	}
 	made, err := build(ctx, c.Clone())
+	if err == nil { // the file gets it with the other settings that it lacks
+		err = j.Identify(ctx, j.VMID, made, "")
+	}
 	if err == nil {
 		err = j.WithLock(ctx, j.VMID, func(conf.Files) error { return j.recordSystem(ctx, c, made) })
 	}
@@ -112,6 +115,9 @@ func (k *cloning) recordClone(ctx context.Context, made *guest.Section) error {
 // SaveRestored is the edit that gives a guest its restored configuration. For a new guest, the same commit records
 // what the backup has made of it, so that the file from which the original was made describes this guest too.
 func (j Work) SaveRestored(ctx context.Context, archived []guest.Volume, restored *guest.Config, change func(*guest.Config) error) error {
+	if err := j.identifyRestored(ctx, restored.Main); err != nil {
+		return err
+	}
 	if j.Replaces() { // the edit itself shows which volumes it replaces
 		return j.Edit(ctx, j.VMID, change)
 	}

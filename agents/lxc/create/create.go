@@ -102,7 +102,10 @@ func (w work) create(ctx context.Context) error {
 		return err
 	}
 	unpacked := &surveyedOrigin{origin: from, dir: w.dir, contained: contained, replaces: w.Replaces()}
-	if err = w.makeRoom(ctx, c, from, contained); err == nil {
+	if err = w.CheckSameGuest(ctx, c.Main.Identity()); err == nil {
+		err = w.makeRoom(ctx, c, from, contained)
+	}
+	if err == nil {
 		err = w.fill(ctx, c, unpacked)
 	}
 	if err == nil {
@@ -145,6 +148,9 @@ func (w work) complete(ctx context.Context, c *guest.Config, contained []guest.V
 	}
 	if w.restores() {
 		return w.SaveRestored(ctx, contained, c, change)
+	}
+	if err := w.Identify(ctx, w.VMID, c.Main, ""); err != nil {
+		return err
 	}
 	return w.Edit(ctx, w.VMID, change)
 }

@@ -3,7 +3,6 @@ package create
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"strings"
@@ -55,8 +54,15 @@ func (m Maker) ask(ctx context.Context, c *method.Call, logs string) (any, error
 	if err := m.authorize(ctx, c, vmid, params); err != nil {
 		return nil, err
 	}
-	if g, there, err := m.At.Find(ctx, vmid); err != nil || there && !(c.Bool("restore") && c.Bool("force")) {
-		return nil, errors.Join(err, fmt.Errorf("unable to create CT %d: it already exists on node '%s'", vmid, g.Node))
+	g, exists, err := m.At.Find(ctx, vmid)
+	if err == nil && !exists {
+		err = m.At.CheckFree(ctx, vmid)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if mayReplace := c.Bool("restore") && c.Bool("force"); exists && !mayReplace {
+		return nil, fmt.Errorf("unable to create CT %d: it already exists on node '%s'", vmid, g.Node)
 	}
 	// Others can read the file of a task.
 	hash, err := passwordHash(params["password"])

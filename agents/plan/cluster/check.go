@@ -33,7 +33,7 @@ func KeptNotes(path string, kept []owned.Kept) (notes []plan.Note) {
 func AsSaved(tree *view.View, files plan.Files) (notes []plan.Note) {
 	for _, path := range slices.Sorted(maps.Keys(files)) {
 		current, _ := tree.Text(path) // the plan reports a file that cannot be read
-		if content, kept := (owned.Tree{View: tree}).Keep(path, current, string(files[path])); kept != nil {
+		if content, kept := (owned.Tree{View: tree}).Keep(path, current, string(files[path])); kept != nil || content != string(files[path]) {
 			files[path], notes = []byte(content), append(notes, KeptNotes(path, kept)...)
 		}
 	}

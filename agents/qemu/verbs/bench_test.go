@@ -274,7 +274,7 @@ func BenchmarkWritingGuest(b *testing.B) {
 			}))
 			all, err := r.Catalog.List(r.Context(), target, "backup", 100)
 			r.must(err)
-			r.do(Restore, 101, "archive", target+":"+all[0].Name, "force", "1")
+			r.do(Restore, 101, "archive", target+":"+all[0].Name, "force", "1", "allow-identity-mismatch", "1")
 			counts, _ := r.sh(`for disk in a/images/101/*; do { e2fsck -p -E journal_only $disk; e2fsck -fn $disk; } >/dev/null 2>&1; debugfs -R 'cat n' $disk 2>/dev/null; done`)
 			var first, second int
 			if _, err := fmt.Sscan(counts, &first, &second); err != nil || second <= last || first != second && first != second+1 {

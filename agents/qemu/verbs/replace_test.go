@@ -132,7 +132,7 @@ func TestAForcedRestorePrunesNoBackupOfTheReplacedGuest(t *testing.T) {
 		}
 	}
 	before := n.archives()
-	n.do(Restore, 100, "archive", "local:backup/"+before[0], "force", "1")
+	n.do(Restore, 100, "archive", "local:backup/"+before[0], "force", "1", "allow-identity-mismatch", "1")
 	n.do(backup.Task, 100, "vmid", "100", "prune-backups", "keep-last=1")
 	if got := n.archives(); len(got) != 2 || got[0] != before[1] {
 		t.Errorf("got %q, want %s and the new backup", got, before[1])

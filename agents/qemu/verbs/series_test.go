@@ -12,7 +12,9 @@ import (
 func TestABackupWithoutASeriesPassesOnlyToAGuestThatIsRestoredFromIt(t *testing.T) {
 	const old = "vzdump-qemu-100-2020_01_01-00_00_00.vma"
 	create := func(n *scene) { n.do(Create, 100, blank("scsi0", "local:0.0078125")...) }
-	restore := func(n *scene) { n.do(Restore, 100, "archive", "local:backup/"+old, "force", "1") }
+	restore := func(n *scene) {
+		n.do(Restore, 100, "archive", "local:backup/"+old, "force", "1", "allow-identity-mismatch", "1")
+	}
 	for name, c := range map[string]struct {
 		makeGuest func(*scene)
 		isOwn     bool

@@ -161,6 +161,7 @@ func (s side) exportConfig(ctx context.Context, j replica.RemoteJob) (string, er
 		}
 	}
 	c.Main, c.Pending = c.Main.Detached(), guest.NewSection() // the other cluster has other profiles
+	c.Main.RemoveIdentity(s.Kind)                             // and may run an older release
 	clear(c.Snapshots)
 	if err := pcilayout.Export(s.Tree, c); err != nil {
 		return "", err

@@ -78,6 +78,9 @@ func (s side) cloneForTest(ctx context.Context, own replica.Copy, newID uint32) 
 			return fmt.Errorf("%s: %w", v.Key, err)
 		}
 	}
+	if err := s.Identify(ctx, newID, c.Main, ""); err != nil {
+		return err
+	}
 	return s.Edit(ctx, newID, func(now *guest.Config) error {
 		now.Main = c.Main
 		return job.CheckText(now)

@@ -36,6 +36,9 @@ type Order struct {
 // Create makes the guest from a locked configuration without disks. It removes all again unless confirm
 // says, after the last read, that the state still exists.
 func (o Order) Create(ctx context.Context, c *guest.Config, confirm func() error) (err error) {
+	if err := o.To.Identify(ctx, c.VMID, c.Main, ""); err != nil {
+		return err
+	}
 	if err := o.To.Files.Create(ctx, c); err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -66,6 +67,28 @@ func Present(tree string, vmid uint32) (Guest, error) {
 	}
 	r, err := inventory.Load(tree, vmid)
 	return Guest{Exists: true, Series: ofRecord(r), Unbootable: r.Backups.Unbootable}, err
+}
+
+// Owner returns the VMID of the existing guest that has a series, or 0. It looks at the guest likely first.
+func Owner(tree, series string, likely uint32) (uint32, error) {
+	if series == "" {
+		return 0, nil
+	}
+	v := view.Dir(tree)
+	guests, err := v.Guests()
+	if err != nil {
+		return 0, err
+	}
+	for _, g := range slices.Insert(guests, 0, layout.Guest{VMID: likely}) {
+		r, err := inventory.Read(v, g.VMID)
+		if err != nil {
+			return 0, err
+		}
+		if ofRecord(r) == series {
+			return g.VMID, nil
+		}
+	}
+	return 0, nil
 }
 
 func ofRecord(r inventory.Record) string {

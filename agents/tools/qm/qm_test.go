@@ -162,7 +162,7 @@ func TestSetChangesOnlyWhatIsAsked(t *testing.T) {
 	}
 }
 
-var created = regexp.MustCompile(`meta: creation-qemu=\d+\.\d+[\d.]*,ctime=\d+`)
+var created = regexp.MustCompile(`meta: creation-qemu=\d+\.\d+[\d.]*,ctime=\d+,rtime=\d+,uid=[a-z2-7]{20}`)
 
 func TestCreateUnlockDestroy(t *testing.T) {
 	if _, err := exec.LookPath("qemu-img"); err != nil {

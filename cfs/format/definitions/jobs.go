@@ -29,7 +29,7 @@ var Jobs = &section.Definition{
 		"mailto":                    named("email-or-username-list").Help("Mail addresses or users that get the backup's report, separated by commas."),
 		"mode":                      oneOf("snapshot suspend stop").Help("Backup mode: snapshot keeps the guest running, suspend pauses it briefly, and stop shuts it down and restarts it."),
 		"node":                      named("pve-node").Help("Run only on this node."),
-		"notes-template":            needs("storage", text(1024)).Help("Template for the backup's notes. It may use the variables {{cluster}}, {{guestname}}, {{node}} and {{vmid}}."),
+		"notes-template":            needs("storage", text(1024)).Help("Template for the backup's notes. It may use the variables {{cluster}}, {{guestname}}, {{node}}, {{uid}} and {{vmid}}."),
 		"notification-mode":         oneOf("auto legacy-sendmail notification-system none").Help("Send the report to mailto (legacy-sendmail), through notifications.cfg (notification-system), or not at all (none). With auto, mailto is used if it is set."),
 		"outdated-after":            integer(0).Help("Skip backups that were verified as intact within this many days. By default all backups are read."),
 		"pbs-change-detection-mode": oneOf("legacy data metadata").Help("How a container backup to a datastore finds changed files. The mode metadata is faster: it reads only files with a new size or modification time, and misses a change that keeps both."),

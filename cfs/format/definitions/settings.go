@@ -40,8 +40,10 @@ var Datacenter = schema.Keys{
 	}).Help("Network settings for migrations."),
 	"migration_unsecure": boolean().Help("Has no effect: migrations are always encrypted."),
 	"next-id": properties(schema.Keys{
-		"lower": integer(100, 999999999).Help("Lowest VMID to suggest; the default is 100."),
-		"upper": integer(100, 1000000000).Help("Suggest only VMIDs below this one; the default is 1000000."),
+		"enforce": boolean().Help("Refuse a new guest whose VMID is outside the range or, with unique, was used before."),
+		"unique":  boolean().Help("Never suggest the VMID of a guest that was deleted or renumbered."),
+		"lower":   integer(100, 999999999).Help("Lowest VMID to suggest; the default is 100."),
+		"upper":   integer(100, 1000000000).Help("Suggest only VMIDs below this one; the default is 1000000."),
 	}).Help("Range from which free VMIDs are suggested."),
 	"notify": properties(schema.Keys{
 		"fencing":                oneOf("always never").Help("Has no effect: the matchers in notifications.cfg decide who is notified."),

@@ -10,6 +10,7 @@ import (
 
 	"etcpve/cfs/format/lazyregexp"
 	s "etcpve/cfs/format/schema"
+	"etcpve/cfs/layout"
 )
 
 // The form of a uid.
@@ -100,5 +101,14 @@ func (s *Section) SetIdentity(id Identity) {
 		s.Delete("meta")
 	default:
 		s.Set("meta", meta)
+	}
+}
+
+// RemoveIdentity takes out of a section what nodes below members.ProtocolPVE93 refuse: the identity,
+// and a container's whole meta.
+func (s *Section) RemoveIdentity(kind layout.Kind) {
+	s.SetIdentity(Identity{})
+	if kind == layout.LXC {
+		s.Delete("meta")
 	}
 }

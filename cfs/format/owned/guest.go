@@ -19,7 +19,7 @@ var memoryKeys = []string{"running-nets-host-mtu", "runningcpu", "runningmachine
 func mayBreakRule(kind layout.Kind, current, saved string) bool {
 	matters := func(key string) bool {
 		p := guest.Keys(kind)[key]
-		return p != nil && p.ProductOwned || guest.IsVolume(kind, key) || slices.Contains([]string{"cdrom", "hostname", "name", "smbios1", "snapstate", "vmgenid"}, key)
+		return p != nil && p.ProductOwned || guest.IsVolume(kind, key) || slices.Contains([]string{"cdrom", "hostname", "meta", "name", "smbios1", "snapstate", "vmgenid"}, key)
 	}
 	if added, isAppended := strings.CutPrefix(saved, current); isAppended && strings.HasSuffix(current, "\n") && !strings.Contains(added, "[") {
 		return guest.LacksLine("", added, matters)
@@ -40,6 +40,8 @@ type guestSave struct {
 	saved, now *guest.Config
 	result     *guest.Config // starts as a copy of saved
 	kept       []Kept
+
+	hasAddedIdentity bool // which gets no warning, because files that people write never have it
 }
 
 func (s *guestSave) applyRule() {
@@ -47,6 +49,7 @@ func (s *guestSave) applyRule() {
 	s.followReassignments()
 	s.keepEFIType()
 	s.keepVMGenID()
+	s.keepIdentity()
 	s.keepTemplate()
 	s.keepLock()
 	s.keepMemory("")
@@ -101,6 +104,22 @@ func copyKey(to, from *guest.Section, key string) {
 func (s *guestSave) keepVMGenID() {
 	if s.now.Main.Has("vmgenid") && slices.Contains(s.record.EarlierVMGenIDs, s.saved.Main.Get("vmgenid")) {
 		s.keep(Kept{Key: "vmgenid"}, "a save had the value from before a rollback or restore, so the newer one was kept")
+	}
+}
+
+// keepIdentity keeps the guest's uid, with the whole line if the save has none.
+func (s *guestSave) keepIdentity() {
+	id, saved := s.now.Main.Identity(), s.saved.Main.Identity()
+	if id.UID == "" || saved == id {
+		return
+	}
+	if !s.saved.Main.Has("meta") {
+		copyKey(s.result.Main, s.now.Main, "meta")
+	}
+	s.result.Main.SetIdentity(id)
+	s.hasAddedIdentity = true
+	if saved.UID != "" && saved.UID != id.UID {
+		s.note(Kept{Key: "meta"}, "a save had the uid %s, but a guest keeps its own", saved.UID)
 	}
 }
 

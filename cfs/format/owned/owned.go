@@ -33,6 +33,7 @@ func Covers(path string) bool {
 }
 
 // Keep returns the text that is saved in place of another over the current text of a file, and the warnings.
+// The text may differ without a warning.
 func (t Tree) Keep(path, current, saved string) (string, []Kept) {
 	g, isGuest := layout.GuestOf(path)
 	switch {
@@ -47,7 +48,7 @@ func (t Tree) Keep(path, current, saved string) (string, []Kept) {
 	}
 	s := guestSave{tree: t, node: g.Node, record: inventoryfile.ParseFacts(t.Record(g.VMID)), saved: parse(g, saved), now: parse(g, current)}
 	s.result = s.saved.Clone()
-	if s.applyRule(); len(s.kept) == 0 {
+	if s.applyRule(); len(s.kept) == 0 && !s.hasAddedIdentity {
 		return saved, nil
 	}
 	updated, err := rewrite(g, saved, s.result)

@@ -173,3 +173,26 @@ func TestKeep(t *testing.T) {
 		}
 	}
 }
+
+func TestASaveKeepsTheUID(t *testing.T) {
+	const (
+		own, other = "uid=abcdefghij234567klmn", "uid=mfrggzdfmztwq2lknnwg"
+		meta       = "meta: ctime=1,rtime=5," + own + "\n"
+	)
+	for _, c := range []struct {
+		current, saved, want string
+		warnings             int
+	}{
+		{meta, "memory: 64\n", "memory: 64\n" + meta, 0},
+		{meta, "meta: ctime=2\n", "meta: ctime=2,rtime=5," + own + "\n", 0},
+		{meta, "meta: ctime=1,rtime=9," + other + "\n", meta, 1},
+		{"meta: ctime=1\n", "memory: 64\n", "memory: 64\n", 0},
+		{"memory: 32\n", meta, meta, 0},
+	} {
+		for _, path := range []string{"nodes/n1/qemu-server/100.conf", "nodes/n1/lxc/100.conf"} {
+			if got, kept := (Tree{View: view.New(fstest.MapFS{})}).Keep(path, c.current, c.saved); got != c.want || len(kept) != c.warnings {
+				t.Errorf("%s: %q over %q: got %q and %v, want %q and %d warnings", path, c.saved, c.current, got, kept, c.want, c.warnings)
+			}
+		}
+	}
+}

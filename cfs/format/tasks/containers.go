@@ -42,6 +42,8 @@ func containerCreateTypes() []Type {
 			"password":             schema.Text().Short(5).Help("The root password in the container, in plain text or as a hash."),
 			"ssh-public-keys":      schema.Text().Help("Public SSH keys that may log in as root, one per line."),
 			"ignore-unpack-errors": schema.Bool().Help("Skip files that cannot be extracted, with a warning, instead of failing."),
+
+			"allow-identity-mismatch": allowIdentityMismatch().Needs("restore"),
 		}),
 		Extra:   internal("authorized-backup").With(schema.Keys{"archive": schema.Text().Help("The backup to restore, instead of ostemplate and restore.")}),
 		Aliases: map[string]string{"archive": "ostemplate"},

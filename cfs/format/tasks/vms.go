@@ -71,6 +71,10 @@ func deleteFirst() *schema.Property {
 	return schema.Bool().Needs("force").Help("Delete the disks that the backup replaces before restoring it, to make room. If the restore then fails, they are lost.")
 }
 
+func allowIdentityMismatch() *schema.Property {
+	return schema.Bool().Else(0).Help("With force: overwrite the guest even if the backup is of another guest. It keeps its own uid.")
+}
+
 // vmCreateTypes create and destroy VMs. One method asks for qmcreate or for qmrestore.
 func vmCreateTypes() []Type {
 	create := createKeys(layout.QEMU).With(schema.Keys{
@@ -81,6 +85,8 @@ func vmCreateTypes() []Type {
 		"unique":                 schema.Bool().Needs("archive").Help("Assign new MAC addresses to the restored guest."),
 		"live-restore":           schema.Bool().Help("Start the VM immediately, while its disks are restored in the background."),
 		"import-working-storage": WorkingStorage(),
+
+		"allow-identity-mismatch": allowIdentityMismatch().Needs("archive"),
 	})
 	restore := schema.Keys{
 		"archive":      schema.Text().Long(255).Must().Help("The backup to restore: a volume ID or a path."),
@@ -94,9 +100,11 @@ func vmCreateTypes() []Type {
 		"start":        create["start"],
 		"storage":      storageID("The target storage for the restored disks; by default, their original storages."),
 		"unique":       schema.Bool().Help("Assign new MAC addresses to the restored guest."),
+
+		"allow-identity-mismatch": allowIdentityMismatch(),
 	}
 	return []Type{
-		{Name: "qmcreate", Text: "Create a VM.", UndoneBy: "qmdestroy", Keys: create, Extra: schema.Keys{"archive": nil, "force": nil, "delete-first": nil, "unique": nil}},
+		{Name: "qmcreate", Text: "Create a VM.", UndoneBy: "qmdestroy", Keys: create, Extra: schema.Keys{"archive": nil, "force": nil, "delete-first": nil, "unique": nil, "allow-identity-mismatch": nil}},
 		{Name: "qmrestore", Text: "Restore a VM from a backup.", Keys: restore, Extra: create.With(restore).With(internal("authorized-backup"))},
 		{Name: "qmclone", Access: Shared, Text: "Clone a VM, a template or a snapshot.", UndoneBy: "qmdestroy", Keys: cloneKeys(layout.QEMU).With(schema.Keys{
 			"name":   schema.Named("dns-name").Help("Name of the clone."),

@@ -132,6 +132,16 @@ func (b Bin) Admit(a Arrival) (restored *Entry, err error) {
 	return nil, b.followCopy(a)
 }
 
+// IsNewGuest reports whether an arrival is neither a guest that returns from the trash, nor one that
+// root brings from elsewhere with volumes that are named after its VMID.
+func (b Bin) IsNewGuest(a Arrival) bool {
+	if c, _ := guest.Parse(a.Kind, a.VMID, string(a.Config)); a.By.Root && len(OwnVolumes(c)) > 0 {
+		return false
+	}
+	all, _ := b.Entries(a.VMID) // Admit refuses the arrival if one is unreadable
+	return b.match(all, a) == nil
+}
+
 func isAtOnce(e Entry, by Author) bool {
 	return e.State == InPlace && by.Name == e.User && by.Time.Sub(e.Time).Abs() <= Grace
 }

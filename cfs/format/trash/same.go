@@ -92,6 +92,12 @@ func isPlaceholder(c *guest.Config) bool {
 	return len(c.Snapshots) == 0 && c.Pending.Len() == 0 && !slices.ContainsFunc(c.Main.Keys(), func(key string) bool { return key != "lock" })
 }
 
+// IsReservation reports whether a file holds the VMID for a guest that has not been created yet.
+func IsReservation(g layout.Guest, content string) bool {
+	c, _ := guest.Parse(g.Kind, g.VMID, content) // a file with invalid lines is none either
+	return isPlaceholder(c) && c.Main.Get("lock") != "destroyed"
+}
+
 func uuidOf(c *guest.Config) string {
 	if !c.Main.Has("smbios1") {
 		return ""

@@ -3,8 +3,10 @@ package view
 import (
 	"errors"
 	"io/fs"
+	"strings"
 
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/nextid"
 	"etcpve/cfs/layout"
 )
 
@@ -16,6 +18,34 @@ func (v *View) AllAnnounce(protocol int) bool {
 		return errors.Is(err, fs.ErrNotExist)
 	}
 	return m.AllAnnounce(protocol)
+}
+
+// NextID returns the rules for the VMIDs of new guests. The caller must not change them.
+func (v *View) NextID() (nextid.Rules, error) {
+	c, err := v.Datacenter()
+	r := nextid.RulesOf(c)
+	if err == nil && r.Unique {
+		r.Used, err = Parsed(v, layout.UsedVMIDs, nextid.ParseUsed)
+	}
+	return r, err
+}
+
+// CheckNewVMID refuses the VMID of a new guest if NextID does not allow it.
+func (v *View) CheckNewVMID(vmid uint32) error {
+	r, err := v.NextID()
+	if err != nil {
+		return err
+	}
+	return r.Check(vmid)
+}
+
+// ClusterID returns the identifier of the cluster, and "" if it has no valid one.
+func (v *View) ClusterID() (string, error) {
+	content, err := v.Text(layout.ClusterID)
+	if id := strings.TrimSuffix(content, "\n"); guest.IsUID(id) {
+		return id, err
+	}
+	return "", err
 }
 
 // GuestWithUID returns the lowest VMID, other than except, whose file has a uid, and 0 if there is none.

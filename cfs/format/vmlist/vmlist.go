@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"etcpve/cfs/layout"
@@ -51,7 +52,10 @@ func each(content []byte, do func(g layout.Guest, version uint64)) error {
 const LabelsFile = ".vmlabels"
 
 // Labels are what lists show of a guest's configuration.
-type Labels struct{ Lock, Tags string }
+type Labels struct {
+	Lock, Tags, UID string
+	Registered      int64 // the rtime of the uid, or 0
+}
 
 // ParseLabels reads the content of LabelsFile, lines of VMID, key and value.
 func ParseLabels(content string) map[uint32]Labels {
@@ -68,6 +72,10 @@ func ParseLabels(content string) map[uint32]Labels {
 			l.Lock = value
 		case "tags":
 			l.Tags = value
+		case "uid":
+			l.UID = value
+		case "rtime":
+			l.Registered, _ = strconv.ParseInt(value, 10, 64) // the mount has written a number
 		}
 		all[vmid] = l
 	}

@@ -26,8 +26,8 @@ func TestParse(t *testing.T) {
 }
 
 func TestParseLabels(t *testing.T) {
-	got := ParseLabels("100 lock backup\n100 tags b;a\nx lock y\n101 color red\n200 tags \u00e4\n")
-	for vmid, want := range map[uint32]Labels{100: {"backup", "b;a"}, 101: {}, 200: {Tags: "\u00e4"}, 300: {}} {
+	got := ParseLabels("100 lock backup\n100 tags b;a\nx lock y\n101 color red\n102 uid abcdefghij234567klmn\n102 rtime 5\n200 tags \u00e4\n")
+	for vmid, want := range map[uint32]Labels{100: {Lock: "backup", Tags: "b;a"}, 101: {}, 102: {UID: "abcdefghij234567klmn", Registered: 5}, 200: {Tags: "\u00e4"}, 300: {}} {
 		if got[vmid] != want {
 			t.Errorf("guest %d: %+v, want %+v", vmid, got[vmid], want)
 		}

@@ -88,7 +88,7 @@ func withOwnedFacts(t *tree.Tree, edits []edit) []edit {
 		if !owned.Covers(e.Path) || e.isExact {
 			continue
 		}
-		if content, kept := facts.Keep(e.Path, string(e.Old), string(e.New)); kept != nil {
+		if content, kept := facts.Keep(e.Path, string(e.Old), string(e.New)); kept != nil || content != string(e.New) {
 			edits[i].written, edits[i].New, edits[i].kept = e.New, []byte(content), kept
 		}
 	}

@@ -38,6 +38,7 @@ autocmd BufNewFile,BufRead */etc/pve/mapping/directory.cfg let b:etcpve_format =
 autocmd BufNewFile,BufRead */etc/pve/virtual-guest/cpu-models.conf let b:etcpve_format = 'virtual-guest/cpu-models.conf' | set filetype=etcpve
 autocmd BufNewFile,BufRead */etc/pve/cloud-images.cfg let b:etcpve_format = 'cloud-images.cfg' | set filetype=etcpve
 autocmd BufNewFile,BufRead */etc/pve/aplinfo.cfg let b:etcpve_format = 'plain' | set filetype=etcpve
+autocmd BufNewFile,BufRead */etc/pve/virtual-guest/used-guest-ids let b:etcpve_format = 'plain' | set filetype=etcpve
 autocmd BufNewFile,BufRead */etc/pve/virtual-guest/profiles.cfg let b:etcpve_format = 'virtual-guest/profiles.cfg' | set filetype=etcpve
 autocmd BufNewFile,BufRead */etc/pve/notifications.cfg let b:etcpve_format = 'notifications.cfg' | set filetype=etcpve
 autocmd BufNewFile,BufRead */etc/pve/priv/notifications.cfg let b:etcpve_format = 'priv/notifications.cfg' | set filetype=etcpve

@@ -73,11 +73,11 @@ if s:format ==# 'datacenter.cfg'
         \\|migration\|migration_unsecure\|next-id\|notify\|registered-tags\|replication\|require-kvm\|restore-power
         \\|sdn-apply\|tag-style\|token-policy\|trash-days\|u2f\|user-tag-access\|webauthn\)\ze:"
   syntax match etcpveOption "[ \t,;]\@1<=\%(allow-extension-on-regenerate\|allow-subdomains\|appid\|case-sensitive\|clone\|color-map\|default\|default-to-max-lifetime
-        \\|disallow-expiry-extension\|fencing\|ha\|ha-auto-rebalance\|ha-auto-rebalance-hold-duration\|ha-auto-rebalance-margin\|ha-auto-rebalance-method\|ha-auto-rebalance-threshold
-        \\|ha-rebalance-on-start\|id\|latitude\|longitude\|lower\|max-lifetime\|migration\|move
-        \\|name\|network\|ordering\|origin\|package-updates\|replication\|require-expiry\|require-privilege-separation
-        \\|restore\|rp\|shape\|shutdown_policy\|target-fencing\|target-package-updates\|target-replication\|type
-        \\|upper\|user-allow\|user-allow-list\)\ze="
+        \\|disallow-expiry-extension\|enforce\|fencing\|ha\|ha-auto-rebalance\|ha-auto-rebalance-hold-duration\|ha-auto-rebalance-margin\|ha-auto-rebalance-method
+        \\|ha-auto-rebalance-threshold\|ha-rebalance-on-start\|id\|latitude\|longitude\|lower\|max-lifetime\|migration
+        \\|move\|name\|network\|ordering\|origin\|package-updates\|replication\|require-expiry
+        \\|require-privilege-separation\|restore\|rp\|shape\|shutdown_policy\|target-fencing\|target-package-updates\|target-replication
+        \\|type\|unique\|upper\|user-allow\|user-allow-list\)\ze="
 endif
 
 if s:format ==# 'gitops.cfg'

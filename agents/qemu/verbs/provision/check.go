@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -46,10 +47,13 @@ func (j Work) checkFiles(configs map[string]string) (backuptext.Files, error) {
 }
 
 // checkBackup refuses what cannot be restored before anything is copied, and logs what is left out.
-func (j Work) checkBackup(configs map[string]string, devices []string) (backuptext.Files, error) {
+func (j Work) checkBackup(ctx context.Context, configs map[string]string, devices []string) (backuptext.Files, error) {
 	files, err := j.checkFiles(configs)
 	if err == nil {
 		err = checkMapped(files.Config, devices)
+	}
+	if err == nil {
+		err = j.CheckSameGuest(ctx, guest.IdentityIn(files.Config))
 	}
 	if err != nil {
 		return files, err

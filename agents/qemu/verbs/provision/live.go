@@ -63,7 +63,7 @@ func (j Work) standOn(ctx context.Context, s *source) error {
 	for name, disk := range s.disks {
 		sizes[name] = disk.Size
 	}
-	files, err := j.checkBackup(s.configs, slices.Sorted(maps.Keys(s.disks)))
+	files, err := j.checkBackup(ctx, s.configs, slices.Sorted(maps.Keys(s.disks)))
 	if err == nil {
 		err = j.makeRoom(ctx, files.Config, sizes)
 	}

@@ -75,7 +75,7 @@ func (j Work) restoreFrom(ctx context.Context, a *archive) error {
 	for _, d := range a.Devices {
 		devices, sizes[d.Name] = append(devices, d.Name), d.Size
 	}
-	files, err := j.checkBackup(a.Configs, devices)
+	files, err := j.checkBackup(ctx, a.Configs, devices)
 	if err == nil {
 		err = j.makeRoom(ctx, files.Config, sizes)
 	}

@@ -85,7 +85,7 @@ func (c *container) thenCompare(ctx context.Context, name string, want []byte, a
 }
 
 func (t *test) containerStorage(ctx context.Context, s *storage.Config) (string, error) {
-	c := &container{test: t, id: scratchID()}
+	c := &container{test: t, id: t.scratchID()}
 	text, err := c.tryStorage(ctx, s)
 	if failure := c.remove(context.WithoutCancel(ctx)); failure != nil {
 		err = errors.Join(err, fmt.Errorf("remove the scratch container %s yourself: %w", c.id, failure))

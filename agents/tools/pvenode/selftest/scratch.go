@@ -17,6 +17,7 @@ import (
 	"etcpve/agents/kit/wait"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/view"
 )
 
 // The scratch disk has random data, and a boot sector that copies its first sectors to its middle.
@@ -75,11 +76,27 @@ type vm struct {
 	node string // on which it is; "" while it does not exist
 }
 
-func scratchID() string { return fmt.Sprint(999_000_000 + rand.IntN(1_000_000)) }
+// scratchID returns a random VMID far above the usual ones. Where the option next-id is enforced, it returns the
+// highest allowed one that no guest has, not even in the trash, which the test empties for its VMID.
+func (t *test) scratchID() string {
+	v := view.Dir(t.Catalog.Tree)
+	rules, _ := v.NextID() // without them, the creation says what is wrong
+	for vmid := rules.Upper - 1; rules.Enforce && vmid >= rules.Lower; vmid-- {
+		_, exists, e1 := v.Locate(vmid)
+		isDeleted, e2 := v.Exists(trash.DirOf(vmid))
+		if errors.Join(e1, e2) != nil {
+			break
+		}
+		if !exists && !isDeleted && rules.Check(vmid) == nil {
+			return fmt.Sprint(vmid)
+		}
+	}
+	return fmt.Sprint(999_000_000 + rand.IntN(1_000_000))
+}
 
 // withVM lets a check create a VM, and removes that afterwards, also after an interrupt.
 func (t *test) withVM(ctx context.Context, check func(*vm) error) error {
-	v := &vm{test: t, id: scratchID()}
+	v := &vm{test: t, id: t.scratchID()}
 	err := check(v)
 	if failure := v.remove(context.WithoutCancel(ctx)); failure != nil {
 		err = errors.Join(err, fmt.Errorf("remove the scratch VM %s yourself: %w", v.id, failure))

@@ -48,7 +48,7 @@ export async function create(kind: "qemu" | "lxc", node = onlineNodes()[0] ?? ""
 		title: t(kind === "lxc" ? "createCT" : "createVM"),
 		method,
 		body: (editor) => (kind === "lxc" ? <Container {...editor} /> : <VM {...editor} />),
-		offers: (name) => !/^(archive|restore|force|unique|live-restore|lock|cdrom|bootdisk|smp|storage|unused\d+)$/.test(name),
+		offers: (name) => !/^(archive|restore|force|unique|allow-identity-mismatch|live-restore|lock|cdrom|bootdisk|smp|storage|unused\d+)$/.test(name),
 		begin: {
 			...(kind === "lxc" ? containerPresets(storage) : model.newVM(contextOf(rules, storage))),
 			net0: bridge ? `${cards[kind]},bridge=${bridge},firewall=1` : "",

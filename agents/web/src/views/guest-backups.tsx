@@ -43,7 +43,7 @@ async function restore(node: string, b: Volume, over?: Resource) {
 				{kind === "lxc" && <ContainerVolumes node={node} backup={b.volid} storage={values.storage ?? ""} />}
 			</>
 		),
-		fields: ["vmid", "storage", "unique", "start", "live-restore"],
+		fields: ["vmid", "storage", "unique", "start", "live-restore", ...(over ? ["allow-identity-mismatch"] : [])],
 		fixed: over ? { ...source, vmid: over.vmid, force: 1 } : source,
 		begin: over ? { storage } : { storage, vmid: String(await ask("GET", "/cluster/nextid")), unique: "1" },
 		verb: t("restore"),
