@@ -10,6 +10,8 @@ import (
 	"context"
 	"net/http"
 	"path/filepath"
+	"strconv"
+	"time"
 
 	"golang.org/x/crypto/acme"
 
@@ -18,7 +20,6 @@ import (
 	"etcpve/agents/kit/notification"
 	"etcpve/agents/kit/proxy"
 	"etcpve/agents/kit/task"
-	"etcpve/cfs/format/hostcheck"
 )
 
 // Options say where the work is done.
@@ -34,8 +35,8 @@ type Options struct {
 	// Tell tells people that the certificate could not be renewed.
 	Tell func(context.Context, notification.Event) error
 
-	Listen  string // where the standalone way answers; default ":80"
-	Scripts string // where Proxmox VE's package has the scripts for DNS; default /usr/share/proxmox-acme
+	Listen string // where the standalone way answers; default ":80"
+	Root   string // of the machine that has the scripts for DNS providers; default "/"
 }
 
 // A Runner runs programs, as host.System does.
@@ -75,13 +76,33 @@ func Tasks(o Options) map[string]task.Handler {
 // path is the place of an account, or of the plugins.
 func (d domain) path(name string) string { return filepath.Join(d.Tree, "priv/acme", name) }
 
-func (d domain) scripts(name string) string {
-	return filepath.Join(cmp.Or(d.Scripts, hostcheck.ACMEScripts), name)
-}
+func (d domain) root() string { return cmp.Or(d.Root, "/") }
 
 // ask makes a client of an authority. Nobody reads what is not encrypted.
 func (d domain) ask(directory string) *acme.Client {
-	return &acme.Client{DirectoryURL: directory, HTTPClient: &http.Client{Transport: encrypted{proxy.Transport(d.Tree)}}, UserAgent: "etcpve"}
+	return &acme.Client{DirectoryURL: directory, HTTPClient: &http.Client{Transport: encrypted{proxy.Transport(d.Tree)}}, UserAgent: "etcpve",
+		RetryBackoff: retryDelay}
+}
+
+// Limits of repeating a request that the CA has refused for now.
+const (
+	maxRetries    = 5
+	maxRetryDelay = time.Minute
+)
+
+// retryDelay returns the pause before the nth repetition of a request, or 0 to fail with the CA's answer.
+// The library's default never gives up, and sleeps through a rate limit of days.
+func retryDelay(n int, _ *http.Request, answer *http.Response) time.Duration {
+	delay, asked := time.Second<<(n-1), answer.Header.Get("Retry-After")
+	if seconds, err := strconv.ParseUint(asked, 10, 32); err == nil {
+		delay = time.Duration(seconds) * time.Second
+	} else if at, err := http.ParseTime(asked); err == nil {
+		delay = time.Until(at)
+	}
+	if n > maxRetries || delay > maxRetryDelay {
+		return 0
+	}
+	return max(delay, time.Second)
 }
 
 // An encrypted transport refuses plain HTTP, wherever an authority leads.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -185,12 +184,8 @@ func (d domain) ways(context.Context, *method.Call) (any, error) {
 	} {
 		fields[name] = method.Record{"type": "string", "description": text, "optional": 1}
 	}
-	about := map[string]map[string]any{}
-	text, err := os.ReadFile(d.scripts("dns-challenge-schema.json"))
-	if err == nil {
-		err = json.Unmarshal(text, &about)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	about, err := d.describeProviders()
+	if err != nil {
 		return nil, err
 	}
 	about["nsupdate"] = map[string]any{"name": "Dynamic updates (RFC 2136)", "fields": fields}
@@ -236,7 +231,7 @@ func (d domain) checkingProviders(change func(context.Context, *method.Call) err
 			return nil, err
 		}
 		plugins, err := view.Dir(d.Tree).Text(hostcheck.ACMEPlugins)
-		for _, warning := range hostcheck.MissingDNSProviders(d.scripts(""), plugins) {
+		for _, warning := range hostcheck.MissingDNSProviders(d.root(), plugins) {
 			c.Warnf("%s", warning.Error())
 		}
 		return nil, err

@@ -7,10 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"net"
 	"net/http"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -133,7 +131,7 @@ func (p *proof) publish(ctx context.Context) error {
 var nobody = []string{"setpriv", "--reuid", "nobody", "--regid", "nogroup", "--clear-groups", "--reset-env", "--"}
 
 // record adds or removes a TXT record: at a server that takes updates (RFC 2136), or by the
-// scripts of Proxmox VE's package for all others.
+// script of the provider for all others.
 func (p *proof) record(ctx context.Context, step, text string) error {
 	api := fmt.Sprint(p.plugin["api"])
 	data, err := pluginData(p.plugin)
@@ -149,11 +147,10 @@ func (p *proof) record(ctx context.Context, step, text string) error {
 		}
 		argv, input = append([]string{"nsupdate"}, options...), orders
 	} else {
-		script := p.scripts("proxmox-acme")
-		if _, err := os.Stat(script); errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("'%s' requires %s from Proxmox's package libproxmox-acme-plugins", api, script)
+		if argv, err = p.providerCommand(step, api, p.at); err != nil {
+			return err
 		}
-		argv, input = []string{"/bin/bash", script, step, api, p.at}, text+"\n"
+		input = text + "\n"
 		if data != "" {
 			input += strings.TrimSuffix(data, "\n") + "\n"
 		}

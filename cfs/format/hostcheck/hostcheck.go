@@ -21,7 +21,7 @@ func Check(root string, tree *view.View, node string) (blocking, ineffective []t
 	proxy := pveproxy.Read(filepath.Join(root, pveproxy.File))
 	members, e1 := memberAddresses(tree)
 	plugins, e2 := tree.Text(ACMEPlugins)
-	ineffective = slices.Concat(proxy.Warnings, findIgnored(os.DirFS(root)), MissingDNSProviders(filepath.Join(root, ACMEScripts), plugins))
+	ineffective = slices.Concat(proxy.Warnings, findIgnored(os.DirFS(root)), MissingDNSProviders(root, plugins))
 	return proxy.Obstacles(node, members), ineffective, errors.Join(e1, e2)
 }
 
