@@ -42,7 +42,7 @@ nics,object=nodes,host=n1,instance=eth0.5 receive=11,transmit=12,type="virtual" 
 system,object=lxc,vmid=101,nodename=n1,host=123 maxmem=8,netin=3,template=1,name="123",status="stopped",tags="web;42",type="lxc" 1000000000
 system,object=storages,nodename=n1,host=fast,type=lvmthin active=1,enabled=1,shared=0,total=10,used=4,avail=5,type="lvmthin",content="images" 1000000000
 `
-	if got := strings.Join(influx(points), ""); got != want {
+	if got := strings.Join(influx(points, true), ""); got != want {
 		t.Errorf("InfluxDB: got\n%swant\n%s", got, want)
 	}
 	got := graphite("proxmox", points)

@@ -47,40 +47,46 @@ func positive(setting string, preset int) int {
 // push sends what was measured to all servers that are not busy still.
 func (a *Agent) push(ctx context.Context, content []byte) {
 	text, err := os.ReadFile(filepath.Join(a.Tree, ServersFile))
-	if err != nil {
-		if !errors.Is(err, fs.ErrNotExist) {
-			a.tell("metric servers", err)
-		}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		a.tell("metric servers", err)
 		return
 	}
 	servers := section.Parse(definitions.MetricServers, ServersFile, string(text), true).Sections
+	servers = slices.DeleteFunc(servers, func(s section.Parsed) bool { return setting(s, "disable") == "1" || s.Broken })
+	a.deliveries.expect(text, servers)
+	a.tell("status of the metric servers", a.deliveries.publish())
 	if len(servers) == 0 {
 		return
 	}
 	points, err := a.points(sample.Parse(string(content)))
 	a.tell("metric servers", err)
 	for _, s := range servers {
-		get := func(key string) string {
-			if values := s.Values[key]; len(values) > 0 {
-				return values[0]
-			}
-			return ""
-		}
-		if get("disable") == "1" || s.Broken {
-			continue
-		}
 		if _, isBusy := a.sending.LoadOrStore(s.ID, nil); isBusy {
 			continue
 		}
 		a.wg.Go(func() {
 			defer a.sending.Delete(s.ID)
-			ctx, cancel := context.WithTimeout(ctx, time.Duration(positive(cmp.Or(get("otel-timeout"), get("timeout")), serverWait))*time.Second)
+			get := func(key string) string { return setting(s, key) }
+			limited, cancel := context.WithTimeout(ctx, time.Duration(positive(cmp.Or(get("otel-timeout"), get("timeout")), serverWait))*time.Second)
 			defer cancel()
-			if err := a.send(ctx, s, get, points); err != nil {
+			err := a.send(limited, s, get, points)
+			if ctx.Err() != nil {
+				return
+			}
+			if err != nil {
 				a.Log.Warn("cannot reach the metric server", "server", s.ID, "err", err)
 			}
+			a.deliveries.note(text, s.ID, err)
+			_ = a.deliveries.publish() // the next round does it again, and logs a failure
 		})
 	}
+}
+
+func setting(s section.Parsed, key string) string {
+	if values := s.Values[key]; len(values) > 0 {
+		return values[0]
+	}
+	return ""
 }
 
 func (a *Agent) send(ctx context.Context, s section.Parsed, get func(string) string, points []point) error {
@@ -92,7 +98,7 @@ func (a *Agent) send(ctx context.Context, s section.Parsed, get func(string) str
 	case s.Type == "opentelemetry":
 		return a.sendTelemetry(ctx, at, get, points)
 	case cmp.Or(get("influxdbproto"), "udp") == "udp":
-		return packets(ctx, "udp", at, get("mtu"), influx(points))
+		return packets(ctx, "udp", at, get("mtu"), influx(points, true))
 	}
 	token, err := os.ReadFile(filepath.Join(a.Tree, TokenFile(s.ID)))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -104,8 +110,14 @@ func (a *Agent) send(ctx context.Context, s section.Parsed, get func(string) str
 	if secret := cmp.Or(strings.TrimSpace(string(token)), get("token")); secret != "" {
 		header.Set("Authorization", "Token "+secret)
 	}
-	return sink{to, get("verify-certificate") != "0", header, positive(get("max-body-size"), 25e6)}.
-		write(ctx, points, func(some []point) ([]byte, error) { return []byte(strings.Join(influx(some), "")), nil })
+	version, _ := a.influxVersions.Load(to.String())
+	withTypeField := version == "1" || version == "2"
+	noteVersion := func(answer http.Header) {
+		major, _, _ := strings.Cut(strings.TrimPrefix(answer.Get("X-Influxdb-Version"), "v"), ".")
+		a.influxVersions.Store(to.String(), major)
+	}
+	return sink{to: to, verify: get("verify-certificate") != "0", header: header, maxBody: positive(get("max-body-size"), 25e6), onAnswer: noteVersion}.
+		write(ctx, points, func(some []point) ([]byte, error) { return []byte(strings.Join(influx(some, withTypeField), "")), nil })
 }
 
 // packets sends lines, as many at once as fit.
@@ -140,6 +152,8 @@ type sink struct {
 	verify  bool // its certificate
 	header  http.Header
 	maxBody int // bytes, before compression
+
+	onAnswer func(http.Header) // may be nil
 }
 
 // write sends points in as many requests as their size takes.
@@ -177,6 +191,9 @@ func (s sink) post(ctx context.Context, body []byte) error {
 		return err
 	}
 	defer answer.Body.Close()
+	if s.onAnswer != nil {
+		s.onAnswer(answer.Header)
+	}
 	if answer.StatusCode/100 != 2 {
 		text, _ := io.ReadAll(io.LimitReader(answer.Body, 500)) // the status says enough without it
 		return fmt.Errorf("%s: %s", answer.Status, strings.TrimSpace(string(text)))
@@ -201,7 +218,11 @@ func influxTags(p point) [][2]string {
 }
 
 // influx writes points in the line protocol of InfluxDB.
-func influx(points []point) (lines []string) {
+//
+// In the measurement system, Proxmox VE has type as a tag of storages, and as a field of storages and
+// containers. InfluxDB 3 refuses that, and the first use decides for good which of the two it takes. So
+// the field, which only repeats a tag, is for servers that are known to be older.
+func influx(points []point, withTypeField bool) (lines []string) {
 	for _, p := range points {
 		line := cmp.Or(p.group, "system") + ",object=" + p.object
 		for _, t := range influxTags(p) {
@@ -214,7 +235,8 @@ func influx(points []point) (lines []string) {
 			values = append(values, v.name+"="+v.value.String())
 		}
 		for _, t := range p.texts {
-			if t[1] != "" {
+			isAlsoTag := p.group == "" && t[0] == "type"
+			if t[1] != "" && (withTypeField || !isAlsoTag) {
 				values = append(values, t[0]+`="`+quoted.Replace(t[1])+`"`)
 			}
 		}

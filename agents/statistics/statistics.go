@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/sample"
 	"etcpve/agents/statistics/roundrobin"
 	"etcpve/agents/storage"
@@ -52,12 +53,16 @@ type Agent struct {
 	storagePoints map[string]point // the last of each storage, for metric servers
 	sending       sync.Map         // has the IDs of the metric servers that are being sent to
 	wg            sync.WaitGroup   // of storages that are asked
+
+	deliveries     deliveries
+	influxVersions sync.Map // the major version in the last answer, by URL
 }
 
 // New prepares an agent.
 func New(o Options) *Agent {
 	return &Agent{Options: o, trouble: map[string]bool{}, storagePoints: map[string]point{},
-		publish: func(lines []string) error { return sample.Publish(o.Tree, lines) }}
+		deliveries: deliveries{publisher: reconcile.Publisher{Tree: o.Tree, Node: o.Node}},
+		publish:    func(lines []string) error { return sample.Publish(o.Tree, lines) }}
 }
 
 // Run works until ctx ends.

@@ -37,7 +37,7 @@ func (a *Agent) sendTelemetry(ctx context.Context, at string, get func(string) s
 		header.Set("Content-Encoding", "gzip")
 	}
 	to := url.URL{Scheme: cmp.Or(get("otel-protocol"), "https"), Host: at, Path: cmp.Or(get("otel-path"), "/v1/metrics")}
-	return sink{to, get("otel-verify-ssl") != "0", header, positive(get("otel-max-body-size"), 10e6)}.
+	return sink{to: to, verify: get("otel-verify-ssl") != "0", header: header, maxBody: positive(get("otel-max-body-size"), 10e6)}.
 		write(ctx, points, func(some []point) ([]byte, error) { return telemetry(some, about) })
 }
 

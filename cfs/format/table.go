@@ -134,7 +134,7 @@ var table = []*File{
 		key{name: "nodes", to: Node, need: Optional},
 		key{name: "vmid", to: Guest, onDelete: Remove, need: Optional},
 		key{name: "pool", to: Pool, need: Optional})),
-	sectioned("status.cfg", definitions.MetricServers, MetricServer),
+	withAgent(sectioned("status.cfg", definitions.MetricServers, MetricServer)),
 	sectioned("priv/acme/plugins.cfg", definitions.ACMEPlugins, ACMEPlugin, key{name: "nodes", to: Node, need: Optional}),
 
 	sdnFile(sectioned("sdn/zones.cfg", definitions.Zones, Zone,
