@@ -36,6 +36,9 @@ func (o *Out) confine(c Container, n Node, features schema.Values) {
 		if truth(features, "fuse") {
 			raw = append(raw, "mount fstype=fuse,")
 		}
+		if Shifted(s) { // seccomp does not see the sockets that io_uring and socketcall(2) create
+			raw = append(raw, "deny network alg,")
+		}
 		for _, rule := range raw {
 			o.add("lxc.apparmor.raw", rule)
 		}
@@ -47,13 +50,14 @@ func (o *Out) confine(c Container, n Node, features schema.Values) {
 
 // rules are the system calls that an unprivileged container is refused, besides those
 // of all containers. The numbers are those of the kernel: EPERM 1, ENOSYS 38,
-// EAFNOSUPPORT 97; the kinds of files are S_IFCHR and S_IFBLK in S_IFMT.
+// EAFNOSUPPORT 97; the kinds of files are S_IFCHR and S_IFBLK in S_IFMT. The kernel reads
+// only the low 32 bits of the address family, so the rule for AF_ALG (38) ignores the others too.
 func (o *Out) rules(c Container, n Node, features schema.Values) string {
 	rules := []string{strings.TrimRight(n.Seccomp, "\n")}
 	if !truth(features, "keyctl") {
 		rules = append(rules, "keyctl errno 38")
 	}
-	rules = append(rules, "ioctl errno 1 [1,0x9400,SCMP_CMP_MASKED_EQ,0xff00]", "socket errno 97 [0,38,SCMP_CMP_EQ]")
+	rules = append(rules, "ioctl errno 1 [1,0x9400,SCMP_CMP_MASKED_EQ,0xff00]", "socket errno 97 [0,38,SCMP_CMP_MASKED_EQ,0xffffffff]")
 	if truth(features, "mknod") {
 		if !n.Has(n.Proxy) {
 			o.Warnings = append(o.Warnings, "features: mknod: the node's service that creates device nodes for containers is not running, "+n.Proxy+" is missing")

@@ -80,16 +80,18 @@ lxc.include = /shared/userns.conf
 lxc.cgroup2.devices.allow = a
 lxc.cgroup2.devices.deny = c 5:1 rwm
 lxc.cgroup2.devices.allow = c 10:200 rwm`},
-		"much memory":     {"memory: 32768\nswap: 1024\n", v2, "lxc.cgroup2.memory.high = 34225520640\nlxc.cgroup2.memory.swap.max = 1073741824"},
-		"version 1":       {"memory: 64\nswap: 16\ncpulimit: 0.5\ncpuunits: 50\n", v1, "lxc.cgroup.memory.limit_in_bytes = 67108864\nlxc.cgroup.memory.memsw.limit_in_bytes = 83886080\nlxc.cgroup.cpu.cfs_period_us = 100000\nlxc.cgroup.cpu.cfs_quota_us = 50000\nlxc.cgroup.cpu.shares = 50\n!lxc.cgroup2.memory.max"},
-		"some of each":    {"memory: 64\ncpulimit: 2\n", hybrid, "lxc.cgroup2.memory.max = 67108864\nlxc.cgroup.cpu.cfs_quota_us = 200000"},
-		"version 2":       {"cpulimit: 1.5\ncpuunits: 50000\n", v2, "lxc.cgroup2.cpu.max = 150000 100000\nlxc.cgroup2.cpu.weight = 10000"},
-		"nesting":         {"features: nesting=1,fuse=1,mount=nfs;cifs\n", v2, "lxc.apparmor.allow_nesting = 1\nlxc.apparmor.raw = allow userns,\nlxc.apparmor.raw = mount fstype=nfs,\nlxc.apparmor.raw = mount fstype=cifs,\nlxc.apparmor.raw = mount fstype=fuse,\nlxc.mount.entry = /dev/fuse dev/fuse none bind,create=file 0 0\n!deny mount"},
-		"entry point":     {"entrypoint: /bin/app --serve\n", v2, "lxc.mount.entry = shm dev/shm tmpfs rw,nosuid,nodev,create=dir 0 0\nlxc.mount.auto = cgroup:ro:force\nlxc.init.cmd = /bin/app --serve\nlxc.net.0.flags = up"},
-		"no console":      {"console: 0\ntty: 0\n", v2, "lxc.tty.dir = \nlxc.console.path = none\nlxc.cgroup2.devices.deny = c 5:1 rwm\nlxc.tty.max = 0"},
-		"raw lines last":  {"lxc.uts.name: other\nlxc.environment.runtime: A=b\nlxc.cgroup2.cpuset.cpus: 0\n", v1, "lxc.uts.name = CT101\nlxc.uts.name = other\nlxc.environment = A=b\nlxc.cgroup.cpuset.cpus = 0"},
-		"own AppArmor":    {"lxc.apparmor.profile: unconfined\n", v2, "lxc.apparmor.profile = unconfined\n!generated !lxc.apparmor.raw"},
-		"sys may be used": {"unprivileged: 1\nfeatures: force_rw_sys=1\n", v2, "!sys:mixed"},
+		"much memory":       {"memory: 32768\nswap: 1024\n", v2, "lxc.cgroup2.memory.high = 34225520640\nlxc.cgroup2.memory.swap.max = 1073741824"},
+		"version 1":         {"memory: 64\nswap: 16\ncpulimit: 0.5\ncpuunits: 50\n", v1, "lxc.cgroup.memory.limit_in_bytes = 67108864\nlxc.cgroup.memory.memsw.limit_in_bytes = 83886080\nlxc.cgroup.cpu.cfs_period_us = 100000\nlxc.cgroup.cpu.cfs_quota_us = 50000\nlxc.cgroup.cpu.shares = 50\n!lxc.cgroup2.memory.max"},
+		"some of each":      {"memory: 64\ncpulimit: 2\n", hybrid, "lxc.cgroup2.memory.max = 67108864\nlxc.cgroup.cpu.cfs_quota_us = 200000"},
+		"version 2":         {"cpulimit: 1.5\ncpuunits: 50000\n", v2, "lxc.cgroup2.cpu.max = 150000 100000\nlxc.cgroup2.cpu.weight = 10000"},
+		"nesting":           {"features: nesting=1,fuse=1,mount=nfs;cifs\n", v2, "lxc.apparmor.allow_nesting = 1\nlxc.apparmor.raw = allow userns,\nlxc.apparmor.raw = mount fstype=nfs,\nlxc.apparmor.raw = mount fstype=cifs,\nlxc.apparmor.raw = mount fstype=fuse,\nlxc.mount.entry = /dev/fuse dev/fuse none bind,create=file 0 0\n!deny mount"},
+		"entry point":       {"entrypoint: /bin/app --serve\n", v2, "lxc.mount.entry = shm dev/shm tmpfs rw,nosuid,nodev,create=dir 0 0\nlxc.mount.auto = cgroup:ro:force\nlxc.init.cmd = /bin/app --serve\nlxc.net.0.flags = up"},
+		"no console":        {"console: 0\ntty: 0\n", v2, "lxc.tty.dir = \nlxc.console.path = none\nlxc.cgroup2.devices.deny = c 5:1 rwm\nlxc.tty.max = 0"},
+		"raw lines last":    {"lxc.uts.name: other\nlxc.environment.runtime: A=b\nlxc.cgroup2.cpuset.cpus: 0\n", v1, "lxc.uts.name = CT101\nlxc.uts.name = other\nlxc.environment = A=b\nlxc.cgroup.cpuset.cpus = 0"},
+		"no AF_ALG":         {"unprivileged: 1\n", v2, "lxc.apparmor.raw = deny network alg,"},
+		"privileged AF_ALG": {"", v2, "!network"},
+		"own AppArmor":      {"lxc.apparmor.profile: unconfined\n", v2, "lxc.apparmor.profile = unconfined\n!generated !lxc.apparmor.raw"},
+		"sys may be used":   {"unprivileged: 1\nfeatures: force_rw_sys=1\n", v2, "!sys:mixed"},
 	} {
 		out, err := build(t, c.conf, c.groups, Container{})
 		if err != nil {
@@ -118,7 +120,7 @@ lxc.cgroup2.devices.allow = c 10:200 rwm`},
 
 func TestSystemCallsThatAreRefused(t *testing.T) {
 	out, err := build(t, "unprivileged: 1\n", v2, Container{})
-	if want := "2\ndenylist\n[all]\nkexec_load errno 1\nkeyctl errno 38\nioctl errno 1 [1,0x9400,SCMP_CMP_MASKED_EQ,0xff00]\nsocket errno 97 [0,38,SCMP_CMP_EQ]\n"; err != nil || out.Seccomp != want {
+	if want := "2\ndenylist\n[all]\nkexec_load errno 1\nkeyctl errno 38\nioctl errno 1 [1,0x9400,SCMP_CMP_MASKED_EQ,0xff00]\nsocket errno 97 [0,38,SCMP_CMP_MASKED_EQ,0xffffffff]\n"; err != nil || out.Seccomp != want {
 		t.Errorf("%v\n%s\nwant\n%s", err, out.Seccomp, want)
 	}
 	out, err = build(t, "unprivileged: 1\nfeatures: keyctl=1,mknod=1\n", v2, Container{})

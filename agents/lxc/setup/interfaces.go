@@ -17,6 +17,9 @@ func (c *Container) interfaces() error {
 		if c.Distribution == "alpine" && (n.IP6 == "dhcp" || n.IP6 == "auto") {
 			n.IP6 = "manual" // busybox can do neither
 		}
+		if n.IP6 == "auto" && c.lacksAutoMethod() {
+			n.IP6 = "manual" // the kernel accepts router advertisements by itself
+		}
 		if n.IP != "" || n.IP6 != "" || n.Gateway != "" || n.Via6 != "" {
 			w.nics[n.Name] = n
 		}
@@ -32,6 +35,13 @@ func (c *Container) interfaces() error {
 		}
 	}
 	return c.put(file, w.rewrite(text))
+}
+
+// lacksAutoMethod reports whether the root has Debian's ifupdown2, whose ifup fails on "inet6 auto".
+// Proxmox's has an add-on for it.
+func (c *Container) lacksAutoMethod() bool {
+	const addons = "/usr/share/ifupdown2/addons"
+	return c.root.IsDir(addons) && !c.root.IsFile(addons+"/auto.py")
 }
 
 // writesPrefixes reports whether ifupdown reads an address with its prefix.

@@ -191,3 +191,30 @@ func TestStartNeverFails(t *testing.T) {
 		t.Error("the other files were not written")
 	}
 }
+
+func TestSLAACIsWrittenAsTheIfupdownTakesIt(t *testing.T) {
+	for program, want := range map[string]string{
+		"sbin/ifup":                             "iface eth0 inet6 auto\n",
+		"usr/share/ifupdown2/addons/address.py": "iface eth0 inet6 manual\n",
+		"usr/share/ifupdown2/addons/auto.py":    "iface eth0 inet6 auto\n",
+	} {
+		dir := tree(t, map[string]string{"etc/os-release": "ID=debian\nVERSION_ID=13\n", program: ""})
+		container(t, dir, "net0: name=eth0,ip=dhcp,ip6=auto\n").Start()
+		if got := read(t, dir, "etc/network/interfaces"); !strings.Contains(got, want) {
+			t.Errorf("with %s, got\n%swant %s", program, got, want)
+		}
+	}
+}
+
+func TestTheFirstBootOfFedoraAsksNothing(t *testing.T) {
+	dir := tree(t, map[string]string{
+		"etc/os-release": "ID=fedora\nVERSION_ID=42\n", "sbin/init@": "../usr/lib/systemd/systemd", "usr/lib/systemd/systemd": "",
+		"usr/lib/systemd/system/systemd-homed-firstboot.service": "",
+	})
+	if err := container(t, dir, "hostname: a\n").Create(First{}); err != nil {
+		t.Fatal(err)
+	}
+	if got := read(t, dir, "etc/systemd/system-preset/00-pve.preset"); !strings.Contains(got, "\ndisable systemd-homed-firstboot.service\n") {
+		t.Errorf("got the preset\n%s", got)
+	}
+}

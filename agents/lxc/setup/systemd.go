@@ -65,12 +65,18 @@ func (c *Container) gettys() error {
 // Units that make no sense in a container.
 var pointless = []string{"sys-kernel-config.mount", "sys-kernel-debug.mount"}
 
+// homedWizard holds up the first boot with a question on a console that nobody sees.
+const homedWizard = "systemd-homed-firstboot.service"
+
 // preset says which units are on after the first boot, beside the usual ones.
 // systemd only looks at it while there is no machine-id.
 func (c *Container) preset(more map[string]bool) error {
 	on := map[string]bool{"container-getty@.service": true, "getty@.service": false}
 	for _, unit := range pointless {
 		on[unit] = false
+	}
+	if c.root.IsFile(c.units() + "/" + homedWizard) {
+		on[homedWizard] = false
 	}
 	maps.Copy(on, more)
 	text := "# Added by PVE at create-time for first-boot configuration.\n"
