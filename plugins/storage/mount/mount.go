@@ -29,8 +29,7 @@ type Plugin struct {
 	kind  string // for mount -t
 	tree  string // with the secrets of storages below it
 	mount func(p Plugin, c *storage.Config) (source string, options []string)
-	probe func(p Plugin, c *storage.Config) []string // a command that fails if the server does not answer; nil for none
-	ports func(c *storage.Config) []string           // addresses of which one has to take connections; nil for none
+	probe func(ctx context.Context, p Plugin, c *storage.Config) error // fails if the server does not answer; nil for none
 
 	mountinfo string // default mounttable.Own
 	locks     string // directory; default /run/etcpve
@@ -63,12 +62,7 @@ var (
 // mountStorage probes the server and mounts its file system.
 func (p Plugin) mountStorage(ctx context.Context, c *storage.Config) error {
 	if p.probe != nil {
-		if err := p.ask(ctx, p.probe(p, c)); err != nil {
-			return err
-		}
-	}
-	if p.ports != nil {
-		if err := dialAny(ctx, p.ports(c)); err != nil {
+		if err := p.probe(ctx, p, c); err != nil {
 			return err
 		}
 	}
@@ -172,6 +166,8 @@ func bracketed(server string) string {
 	return server
 }
 
+const nfsPort = "2049"
+
 // NFS mounts exports of NFS servers.
 func NFS(run storage.Runner) Plugin {
 	return Plugin{
@@ -179,20 +175,32 @@ func NFS(run storage.Runner) Plugin {
 		mount: func(_ Plugin, c *storage.Config) (string, []string) {
 			return bracketed(c.Value("server")) + ":" + c.Value("export"), nil
 		},
-		ports: func(c *storage.Config) []string { return []string{nfsPort(c)} },
+		// Version 4 needs no other service, so none is asked: many servers have neither rpcbind nor a list of exports.
+		probe: func(ctx context.Context, _ Plugin, c *storage.Config) error {
+			return dialAny(ctx, serverAddresses(c, nfsPort))
+		},
 	}
 }
 
-// nfsPort is where an NFS server listens. Version 4 needs no other service beside it,
-// so none is asked: many servers have neither rpcbind nor a list of exports.
-func nfsPort(c *storage.Config) string {
-	port := "2049"
+// mountOption returns the value that a storage's mount options give a key, or "".
+func mountOption(c *storage.Config, key string) (value string) {
 	for option := range strings.SplitSeq(c.Value("options"), ",") {
-		if value, ok := strings.CutPrefix(strings.TrimSpace(option), "port="); ok && value != "0" {
-			port = value
+		if v, ok := strings.CutPrefix(strings.TrimSpace(option), key+"="); ok {
+			value = v
 		}
 	}
-	return net.JoinHostPort(strings.Trim(c.Value("server"), "[]"), port)
+	return value
+}
+
+// serverAddresses returns the server with the port of the mount options, or else with each of the usual ports.
+func serverAddresses(c *storage.Config, ports ...string) (addresses []string) {
+	if port := mountOption(c, "port"); port != "" && port != "0" {
+		ports = []string{port}
+	}
+	for _, port := range ports {
+		addresses = append(addresses, net.JoinHostPort(strings.Trim(c.Value("server"), "[]"), port))
+	}
+	return addresses
 }
 
 // CIFS mounts shares of Windows and Samba servers.
@@ -209,7 +217,10 @@ func CIFS(run storage.Runner, tree string) Plugin {
 			}
 			return "//" + c.Value("server") + "/" + c.Value("share") + c.Value("subdir"), options
 		},
-		probe: func(p Plugin, c *storage.Config) []string {
+		probe: func(ctx context.Context, p Plugin, c *storage.Config) error {
+			if usesKerberos(c) { // cifs.upcall finds tickets and keytabs that smbclient does not
+				return dialAny(ctx, serverAddresses(c, "445", "139"))
+			}
 			argv := []string{"smbclient", "//" + c.Value("server") + "/" + c.Value("share"), "-d", "0"}
 			if v := c.Value("domain"); v != "" {
 				argv = append(argv, "-W", v)
@@ -219,7 +230,7 @@ func CIFS(run storage.Runner, tree string) Plugin {
 			} else {
 				argv = append(argv, "-U", "Guest", "-N")
 			}
-			return append(argv, "-c", "echo 1 0")
+			return p.ask(ctx, append(argv, "-c", "echo 1 0"))
 		},
 	}
 }
@@ -228,8 +239,16 @@ func (p Plugin) cifsUser(c *storage.Config) []string {
 	if secret, ok := p.secret("storage/" + c.ID + ".pw"); ok {
 		return []string{"username=" + c.Value("username"), "credentials=" + secret}
 	}
-	return []string{"guest", "username=guest"}
+	if !usesKerberos(c) {
+		return []string{"guest", "username=guest"}
+	}
+	if name := c.Value("username"); name != "" { // it selects the principal in the keytab
+		return []string{"username=" + name}
+	}
+	return nil
 }
+
+func usesKerberos(c *storage.Config) bool { return strings.HasPrefix(mountOption(c, "sec"), "krb5") }
 
 // secret returns the path of a file below priv, if it is there.
 func (p Plugin) secret(name string) (string, bool) {
@@ -255,11 +274,12 @@ func GlusterFS(run storage.Runner) Plugin {
 			}
 			return bracketed(c.Value("server")) + ":" + c.Value("volume"), options
 		},
-		ports: func(c *storage.Config) (addresses []string) {
+		probe: func(ctx context.Context, _ Plugin, c *storage.Config) error {
+			var addresses []string
 			for _, server := range append(list(c.Value("server")), list(c.Value("server2"))...) {
 				addresses = append(addresses, net.JoinHostPort(strings.Trim(server, "[]"), glusterPort))
 			}
-			return addresses
+			return dialAny(ctx, addresses)
 		},
 	}
 }

@@ -57,6 +57,9 @@ func TestMountCommands(t *testing.T) {
 			"$ mount -t nfs '[::1]:/x' PATH -o port=PORT\n"},
 		{"cifs guest", func(r storage.Runner) Plugin { return CIFS(r, t.TempDir()) }, map[string]string{"server": "w", "share": "s$", "subdir": "/a"},
 			"$ smbclient '//w/s$' -d 0 -U Guest -N -c 'echo 1 0'\n$ mount -t cifs '//w/s$/a' PATH -o soft,guest,username=guest\n"},
+		{"cifs with Kerberos", func(r storage.Runner) Plugin { return CIFS(r, t.TempDir()) },
+			map[string]string{"server": "127.0.0.1", "share": "s", "options": "sec=krb5i,port=" + listen(t, "127.0.0.1")},
+			"$ mount -t cifs //127.0.0.1/s PATH -o soft,sec=krb5i,port=PORT\n"},
 		{"cifs user", func(r storage.Runner) Plugin { return CIFS(r, tree) },
 			map[string]string{"server": "w", "share": "s", "username": "u", "domain": "D", "smbversion": "3.0"},
 			"$ smbclient //w/s -d 0 -W D -U u -A TREE/priv/storage/nas.pw -c 'echo 1 0'\n" +
@@ -109,7 +112,7 @@ func TestNFSIsAskedOnItsOwnPort(t *testing.T) {
 	for _, c := range [][3]string{
 		{"nas", "", "nas:2049"}, {"2001:db8::1", "vers=4.2,soft", "[2001:db8::1]:2049"}, {"[2001:db8::1]", "vers=4.2, port=20049", "[2001:db8::1]:20049"},
 	} {
-		if got := nfsPort(&storage.Config{Values: map[string]string{"server": c[0], "options": c[1]}}); got != c[2] {
+		if got := serverAddresses(&storage.Config{Values: map[string]string{"server": c[0], "options": c[1]}}, nfsPort); len(got) != 1 || got[0] != c[2] {
 			t.Errorf("%s, %s: %s, want %s", c[0], c[1], got, c[2])
 		}
 	}

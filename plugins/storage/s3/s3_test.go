@@ -14,9 +14,13 @@ import (
 )
 
 func TestObjectLockOnABucketWithoutItIsInactive(t *testing.T) {
-	for code, want := range map[string]error{"ObjectLockConfigurationNotFoundError": s3.ErrNoObjectLock, "AccessDenied": nil} {
+	for code, want := range map[string]error{"ObjectLockConfigurationNotFoundError": s3.ErrNoObjectLock, "NotImplemented": s3.ErrNoObjectLock, "AccessDenied": nil} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			w.WriteHeader(http.StatusNotFound)
+			status := http.StatusNotFound
+			if r.URL.Query().Has("object-lock") && code == "NotImplemented" { // as Garage answers
+				status = http.StatusNotImplemented
+			}
+			w.WriteHeader(status)
 			if r.URL.Query().Has("object-lock") {
 				fmt.Fprintf(w, "<Error><Code>%s</Code></Error>", code)
 			}

@@ -113,6 +113,9 @@ func (s *Store) CheckObjectLock(ctx context.Context) error {
 		state, _, _, _, err = s.bucket.client.GetObjectLockConfig(ctx, s.bucket.name)
 		return err
 	})
+	if refusalOf(err).Code == "NotImplemented" {
+		return fmt.Errorf("object-lock: the bucket %s %w, which its server does not support; delete the option", s.bucket.name, ErrNoObjectLock)
+	}
 	if err == nil && state != "Enabled" || refusalOf(err).Code == "ObjectLockConfigurationNotFoundError" {
 		return fmt.Errorf("object-lock: the bucket %s %w; enable it there, or delete the option", s.bucket.name, ErrNoObjectLock)
 	}
