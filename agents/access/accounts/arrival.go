@@ -55,10 +55,13 @@ func (a Accounts) Arrive(ctx context.Context, r access.RealmConfig, id string, c
 		if claim == "" || !user.FitsInList(id) {
 			return nil
 		}
+		if claims[claim] == nil { // it says nothing: Entra ID leaves it out for a user with more than 200 groups
+			return nil
+		}
 		groups, ok := claims[claim].([]any)
 		if only, isString := claims[claim].(string); isString { // as some providers send a single group
 			groups = []any{only}
-		} else if !ok && claims[claim] != nil { // some providers leave an empty list out
+		} else if !ok {
 			return errors.New("groups-claim: the OpenID provider did not send this claim as a list of groups; check the claim's name")
 		}
 		if r.Values["groups-overwrite"] == "1" {

@@ -143,11 +143,20 @@ func TestClaimsOfAProvider(t *testing.T) {
 	}
 }
 
-func TestALoginWithoutTheClaimLeavesTheLastGroup(t *testing.T) {
-	const member = "user:bea@sso:1:0::::::\ngroup:dev-sso:bea@sso::\n"
-	for overwrite, want := range map[string]string{"0": member, "1": "user:bea@sso:1:0::::::\ngroup:dev-sso:::\n"} {
-		realm := access.RealmConfig{ID: "sso", Values: map[string]string{"groups-claim": "groups", "groups-overwrite": overwrite}}
-		wantChange(t, member, want, func(a Accounts) error { return a.Arrive(t.Context(), realm, "bea@sso", map[string]any{}) })
+func TestOnlyAGroupsClaimEndsAMembership(t *testing.T) {
+	const member, former = "user:bea@sso:1:0::::::\ngroup:dev-sso:bea@sso::\n", "user:bea@sso:1:0::::::\ngroup:dev-sso:::\n"
+	for _, c := range []struct {
+		overwrite string
+		claims    map[string]any
+		want      string
+	}{
+		{"1", map[string]any{"groups": []any{}}, former},
+		{"0", map[string]any{"groups": []any{}}, member},
+		{"1", map[string]any{}, member},
+		{"1", map[string]any{"_claim_names": map[string]any{"groups": "src1"}}, member}, // Entra ID above 200 groups
+	} {
+		realm := access.RealmConfig{ID: "sso", Values: map[string]string{"groups-claim": "groups", "groups-overwrite": c.overwrite}}
+		wantChange(t, member, c.want, func(a Accounts) error { return a.Arrive(t.Context(), realm, "bea@sso", c.claims) })
 	}
 }
 
