@@ -49,7 +49,7 @@ build: go
 	@if pkg-config --exists lxc 2>/dev/null; then set -x; $(GO) build -buildvcs=auto $(STAMP) -o bin/ ./agents/lxc/pvecontainer; \
 	else echo "without containers: pkg-config and lxc-dev are not installed"; fi
 	ln -sf pmxcfs bin/pvecm
-	for tool in $(TOOLS); do ln -sf pveagent bin/$$tool; done
+	for tool in $(TOOLS) ifreload; do ln -sf pveagent bin/$$tool; done
 
 ## run: a single node in the foreground, /etc/pve mounted, all agents on
 run: go
@@ -144,7 +144,7 @@ stage:
 	install bin/pvepam bin/pvegit bin/pverados $(DESTDIR)$(PREFIX)/lib/etcpve
 	if [ -e bin/pvecontainer ]; then install bin/pvecontainer $(DESTDIR)$(PREFIX)/lib/etcpve; fi
 	ln -sf pmxcfs $(DESTDIR)$(PREFIX)/bin/pvecm
-	for tool in $(TOOLS); do ln -sf pveagent $(DESTDIR)$(PREFIX)/bin/$$tool; done
+	for tool in $(TOOLS) ifreload; do ln -sf pveagent $(DESTDIR)$(PREFIX)/bin/$$tool; done
 	install -d $(DESTDIR)$(PREFIX)/sbin
 	for tool in $(SBIN); do ln -sf ../bin/pveagent $(DESTDIR)$(PREFIX)/sbin/$$tool; done
 	install -D -m 644 contrib/deb/etcpve.sysctl $(DESTDIR)$(PREFIX)/lib/sysctl.d/0-etcpve.conf

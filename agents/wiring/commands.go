@@ -26,6 +26,7 @@ import (
 	"etcpve/agents/tools/firewall"
 	"etcpve/agents/tools/hamanager"
 	"etcpve/agents/tools/hasimulator"
+	"etcpve/agents/tools/ifreload"
 	"etcpve/agents/tools/known"
 	"etcpve/agents/tools/pct"
 	"etcpve/agents/tools/pinning"
@@ -101,6 +102,9 @@ func Run(name string, args []string, umask int) int {
 	}
 	p := placeOf(os.Getenv)
 	p.umask = umask
+	if name == ifreload.Name {
+		return runIfreload(p, args)
+	}
 	if cli.AsksVersion(args) {
 		fmt.Println(name+",", cli.Built())
 		return 0

@@ -7,14 +7,17 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/network/hostnet"
 	network "etcpve/agents/network/methods"
 	"etcpve/agents/node/hostconfig"
+	"etcpve/agents/tools/ifreload"
 )
 
 // The commands that work on the node's network without the agents.
@@ -99,4 +102,19 @@ func runNetworkCommand(ctx context.Context, p env, name string) int {
 		return 1
 	}
 	return 0
+}
+
+// runIfreload returns the exit code of ifreload, unless the process becomes that of ifupdown2.
+func runIfreload(p env, args []string) int {
+	if original := ifreload.Original(p.machineRoot()); original != "" {
+		syscall.Umask(p.umask)
+		err := syscall.Exec(original, append([]string{original}, args...), os.Environ())
+		fmt.Fprintf(os.Stderr, "%s: %v\n", original, err)
+		return 1
+	}
+	// The change may cut the caller's own session, and still has to be confirmed or rolled back.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP, syscall.SIGPIPE)
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
+	defer stop()
+	return ifreload.Run(ctx, p.hostNetwork(slog.New(toolWarnings{os.Stderr})), args, os.Stdout, os.Stderr)
 }

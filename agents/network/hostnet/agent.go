@@ -249,7 +249,7 @@ func (a *Agent) Plan(w Wanted, s Seen) (plan []Action) {
 	v, due := w.version(s.state), s.due(w)
 	last := Action{Step: reconcile.Step{Object: "network", Verb: "apply", Reason: "the file has changed"}, wanted: w}
 	switch {
-	case w.isManaged() && s.Trial != nil && v.is(s.Good) && !s.isTrying(v):
+	case w.isManaged() && s.Trial != nil && !s.Trial.IsLocal && v.is(s.Good) && !s.isTrying(v):
 		last.Verb, last.effect, last.text = "roll back", revert, "roll back the change that is being tested"
 		return []Action{last}
 	case due == nil || s.Trial != nil:

@@ -417,7 +417,7 @@ func TestWhatOtherPackagesAddToIfupdown(t *testing.T) {
 func TestStateFormats(t *testing.T) {
 	n := Node{StateDir: t.TempDir()}
 	for content, want := range map[string]string{
-		`{"Format":1,"Good":{"Text":"iface eth0\n","Pins":{"nic0":"02:00:00:00:00:01"}}}`: "&{iface eth0\n map[nic0:02:00:00:00:00:01] map[]} <nil>",
+		`{"Format":1,"Good":{"Text":"iface eth0\n","Pins":{"nic0":"02:00:00:00:00:01"}}}`: "&{iface eth0\n map[nic0:02:00:00:00:00:01] map[] false} <nil>",
 		`{"Format":2}`: "it has format 2, and this release reads only up to 1",
 	} {
 		if err := os.WriteFile(n.statePath(), []byte(content), 0o600); err != nil {

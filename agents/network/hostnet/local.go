@@ -26,6 +26,21 @@ func (n Node) readLocal() (Version, error) {
 	return Version{Text: string(content), Sources: n.sourcesOf(string(content))}, nil
 }
 
+// readCompleted returns the local file as Save would put it into the tree.
+func (n Node) readCompleted() (Version, error) {
+	local, e1 := n.readLocal()
+	all, e2 := ListLinks()
+	local.Text = WithMissingStanzas(local.Text, local.Sources, all)
+	return local, errors.Join(e1, e2)
+}
+
+// isLocalFile reports whether a text is that of the local file, with or without the stanzas that it lacks.
+func (n Node) isLocalFile(text string) bool {
+	local, e1 := n.readLocal()
+	completed, e2 := n.readCompleted()
+	return e1 == nil && local.Text == text || e2 == nil && completed.Text == text
+}
+
 // sourcesOf returns the files of the machine that a text sources. One that cannot be read is empty,
 // as it is for ifupdown.
 func (n Node) sourcesOf(text string) interfaces.Sources {

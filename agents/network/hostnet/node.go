@@ -59,6 +59,10 @@ type Version struct {
 	// Sources has the files that Text sourced when it was applied. It is nil for a version that an
 	// earlier release has confirmed, whose sourced files are left to ifupdown.
 	Sources interfaces.Sources `json:",omitzero"`
+
+	// IsLocal marks the local file, applied while the tree could not be written. It never becomes the
+	// good version: once it is confirmed, it is drift.
+	IsLocal bool `json:",omitempty"`
 }
 
 // is compares the files of the tree. A change of a sourced file alone is drift.

@@ -57,7 +57,10 @@ func (n Node) begin(ctx context.Context, s *state, v Version, w Wanted) error {
 	if len(next.Snapshot.NotUndone(t.config)) > 0 {
 		next.Filter = saveFilter(ctx)
 	}
-	s.Trial, s.Rejected, s.Problems = next, nil, nil
+	s.Trial, s.Problems = next, nil
+	if !v.IsLocal { // else the agent would try the tree's rejected version again
+		s.Rejected = nil
+	}
 	if err := n.save(s); err != nil {
 		return err
 	}
@@ -98,6 +101,10 @@ func (n Node) applyTrial(ctx context.Context, s *state, t target) (err error) {
 
 // accept makes a version the one with which the node boots.
 func (n Node) accept(s *state, v Version) error {
+	if v.IsLocal {
+		s.Trial = nil
+		return n.save(s)
+	}
 	if err := n.install(s, v); err != nil {
 		return err
 	}
@@ -126,7 +133,7 @@ func (n Node) rollBack(ctx context.Context, s *state, reason string) error {
 	}
 	isSameBoot := err == nil
 	s.Trial, s.Problems, s.Rejected = nil, problemsOf(result), &rejection{undone.Version, undone.Undoing, time.Now()}
-	if local, err := n.readLocal(); err == nil && local.Text == undone.Text && s.Good != nil { // a hand edit must not come back at boot
+	if s.Good != nil && n.isLocalFile(undone.Text) { // a hand edit must not come back at boot
 		if err := n.install(s, *s.Good); err != nil {
 			n.Log.Warn("cannot restore the local file", "path", n.LocalFile(), "err", err)
 		}

@@ -3,7 +3,6 @@ package links
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -46,7 +45,7 @@ func (m *machine) timeSet(text string, wantSteps int) time.Duration {
 // ifupdown2, IFUPDOWN2 names a directory into which "dpkg -x" has unpacked Debian's package.
 func BenchmarkThousandPorts(b *testing.B) {
 	unpacked := os.Getenv("IFUPDOWN2")
-	if _, err := exec.LookPath("ifreload"); err != nil && unpacked == "" {
+	if _, err := os.Stat("/usr/share/ifupdown2"); err != nil && unpacked == "" {
 		b.Skip(err)
 	}
 	m := enterBenchmark(b)

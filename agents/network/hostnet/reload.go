@@ -1,0 +1,134 @@
+package hostnet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"etcpve/agents/kit/wait"
+	"etcpve/agents/network/reach"
+	"etcpve/cfs/format/interfaces"
+	"etcpve/cfs/format/view"
+)
+
+// rejoinTimeout is how long a node whose network was repaired gets to regain quorum.
+const rejoinTimeout = 15 * time.Second
+
+// CheckLocal returns the errors of the local file.
+func (n Node) CheckLocal() error {
+	_, err := n.readValid()
+	return err
+}
+
+func (n Node) readValid() (Version, error) {
+	local, err := n.readCompleted()
+	if err != nil {
+		return local, err
+	}
+	if interfaces.IsEmpty(local.Text) {
+		return local, fmt.Errorf("%s is missing or has no interface", n.LocalFile())
+	}
+	return local, Check(n.LocalFile(), local.Text)
+}
+
+// Reload does what "ifreload -a" asks for: it saves an edit of the local file in the tree, and returns
+// when the network is confirmed or rolled back. Without quorum it applies the edit first, since that may
+// be the repair. Changes that the API has staged stay pending.
+func (n Node) Reload(ctx context.Context, logf func(format string, a ...any)) error {
+	if err := n.AllowCommandsAgain(ctx); err != nil {
+		return err
+	}
+	if !n.isTreeWritable() {
+		if err := n.applyLocal(ctx, logf); err != nil {
+			return err
+		}
+		if !n.awaitWritableTree(ctx) {
+			logf("%s is in effect; to save it in %s, run this command again when the node has quorum", n.LocalFile(), n.Tree)
+			return nil
+		}
+	}
+	text, err := n.textToReload()
+	if err != nil {
+		return err
+	}
+	saved, err := n.Save(n.LocalFile(), text)
+	if err != nil {
+		return err
+	}
+	return n.ApplyNow(ctx, saved, logf)
+}
+
+// textToReload returns the local file if it was edited or has never been replaced, and else the tree's file.
+func (n Node) textToReload() (string, error) {
+	w, invalid := n.wanted(view.Dir(n.Tree))
+	s, e1 := n.load()
+	local, e2 := n.readLocal()
+	if err := errors.Join(e1, e2); err != nil {
+		return "", err
+	}
+	isEdited, isRolledBack := s.hasDrift(local) && !s.wrote(local), s.rejects(w.version(s))
+	switch {
+	case !w.isManaged(), isEdited, isRolledBack && s.Good == nil:
+		local, err := n.readValid()
+		return local.Text, err
+	case isRolledBack && !s.hasDrift(local): // the caller may have lost its session, and not know of that
+		return "", fmt.Errorf("the last network change was rolled back: %s; edit %s again, or keep it as it is with 'pvenode network adopt'", s.Rejected.Reason, n.LocalFile())
+	}
+	return string(w.Content), invalid
+}
+
+func (n Node) isTreeWritable() bool {
+	m, err := view.Dir(n.Tree).Members()
+	return err == nil && (m.Quorate || !m.Cluster)
+}
+
+// awaitWritableTree waits only for a tree that is mounted.
+func (n Node) awaitWritableTree(ctx context.Context) bool {
+	if _, err := view.Dir(n.Tree).Members(); err != nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, rejoinTimeout)
+	defer cancel()
+	for !n.isTreeWritable() {
+		if wait.Sleep(ctx, 200*time.Millisecond) != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// applyLocal tries the local file without the tree.
+func (n Node) applyLocal(ctx context.Context, logf func(format string, a ...any)) error {
+	v, err := n.readValid()
+	if err != nil {
+		return err
+	}
+	v.IsLocal = true
+	tree := view.Dir(n.Tree)
+	w, _ := n.wanted(tree)                         // without a tree, the rules of a trial are the defaults
+	w.Timeout, _ = reach.ReadTimeout(tree, n.Name) // likewise
+	began := time.Now()
+	err = n.withState(ctx, func(s *state) error {
+		if s.Trial != nil {
+			return errors.New("a network change is being tested; run 'pvenode network confirm' or 'pvenode network rollback' first")
+		}
+		return n.begin(ctx, s, s.withPins(v), w)
+	})
+	if err != nil {
+		return err
+	}
+	if err := n.followTrial(ctx, true, logf); err != nil {
+		return err
+	}
+	s, err := n.load()
+	switch {
+	case err != nil:
+		return err
+	case s.Rejected != nil && s.Rejected.Time.After(began):
+		return fmt.Errorf("the network change was rolled back: %s", s.Rejected.Reason)
+	case len(s.Problems) > 0:
+		return fmt.Errorf("%w: %w", ErrIncomplete, joined(s.Problems))
+	}
+	return nil
+}
