@@ -176,11 +176,11 @@ writable:
 
 ## uninstall: remove what "install" put below PREFIX; the tree is kept
 uninstall: writable
-	@for unit in pve-daily-update.timer {pve-guests,pveagent,pveagent-watchdog,pve-cluster,pve-network}.service; do \
+	@for unit in pve-daily-update.timer {pve-guests,pveagent,pveagent-watchdog,pve-ha-lrm,pve-ha-crm,pve-cluster,pve-network}.service; do \
 		file=$$(systemctl show --property=FragmentPath --value $$unit 2>/dev/null); \
 		[ "$$file" != "$(DESTDIR)$(PREFIX)/lib/systemd/system/$$unit" ] || { \
 			[ ! -d /run/pve-ha ] || echo shutdown > /run/pve-ha/leave; \
-			systemd-run --quiet --wait -p Conflicts=$$unit -p After=$$unit true; systemctl disable $$unit; rm -f /run/pve-ha/leave; \
+			systemd-run --quiet --wait -p Conflicts=$$unit -p After=$$unit true; systemctl disable $$unit; rm -f /run/pve-ha/leave /run/pve-ha/*.stopped; \
 		}; \
 	done # high availability would leave its guests running, were it no shutdown; pve-guests stops only by a conflict
 	@mkdir -p bin; for file in pmxcfs pveagent pvepam pvegit pverados pvecontainer; do [ -e bin/$$file ] || touch bin/$$file; done # they are only listed

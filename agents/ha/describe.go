@@ -18,9 +18,21 @@ func DescribeAge(activity string, timestamp int64, now time.Time) string {
 	return activity + ", " + time.Unix(timestamp, 0).In(now.Location()).Format(time.ANSIC)
 }
 
+// DescribeMaster says what the last master does and when that was last known, given the status of its node's LRM.
+func (m *ManagerStatus) DescribeMaster(lrm LRMStatus, now time.Time) string {
+	if lrm.IsCRMStopped {
+		return DescribeAge("stopped", lrm.Timestamp, now)
+	}
+	return DescribeAge("active", m.Timestamp, now)
+}
+
 // DescribeLRM says what the LRM of a node does. One that waits for its lock is idle only without services.
 func (m *ManagerStatus) DescribeLRM(node string, lrm LRMStatus) string {
 	switch {
+	case bool(lrm.IsStopped) && lrm.State == LRMWait:
+		return "stopped"
+	case bool(lrm.IsStopped):
+		return "stopping, watchdog still armed"
 	case lrm.Mode != ModeActive:
 		return string(lrm.Mode) + " mode"
 	case lrm.State == LRMWait && m.ActiveOn(node) == 0:

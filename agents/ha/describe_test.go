@@ -1,6 +1,9 @@
 package ha
 
-import "testing"
+import (
+	"testing"
+	"time"
+)
 
 func TestDescribeService(t *testing.T) {
 	lrms := map[string]LRMStatus{"rebooted": {State: LRMWait, Mode: ModeActive}}
@@ -23,5 +26,13 @@ func TestDescribeService(t *testing.T) {
 		if _, got := m.DescribeService("vm:100", Resource{Request: c.request}, lrms); got != c.want {
 			t.Errorf("%+v that is to be %s: got %s, want %s", c.service, c.request, got, c.want)
 		}
+	}
+}
+
+func TestAMasterThatWasStoppedIsNotCalledDead(t *testing.T) {
+	now := time.Unix(1800000000, 0).UTC()
+	status := ManagerStatus{Timestamp: now.Add(-time.Hour).Unix()}
+	if got, want := status.DescribeMaster(LRMStatus{IsCRMStopped: true, Timestamp: now.Unix()}, now), "stopped, "+now.Format(time.ANSIC); got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

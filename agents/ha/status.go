@@ -193,6 +193,11 @@ type LRMStatus struct {
 
 	// Unguarded are the services that run while the watchdog is not armed, as after a restart of the LRM or a disarm.
 	Unguarded []string `json:"unguarded,omitempty"`
+
+	// IsStopped says that an operator has stopped pve-ha-lrm. The mode has the master freeze the node's services.
+	IsStopped Flag `json:"stopped,omitempty"`
+	// IsCRMStopped says the same of pve-ha-crm, which has no status of its own.
+	IsCRMStopped Flag `json:"crm_stopped,omitempty"`
 }
 
 // Result is the outcome of the job an LRM did for one UID.

@@ -92,6 +92,8 @@ func (c *cluster) readHA(status ha.ManagerStatus) error {
 		c.HA.InUse = c.HA.InUse || services.Managed(sid)
 	}
 	c.HA.Disarmed, c.HA.Maintenance = status.Disarm != nil, bool(status.Requests[node].Maintenance)
+	lrm, _ := hafiles.Tree{Root: c.options.Tree}.LRM(node) // it only explains why guests stay
+	c.HA.IsStopped = bool(lrm.IsStopped)
 	for _, command := range queued {
 		if command == enableHA+node || command == disableHA+node {
 			c.HA.Maintenance = command == enableHA+node

@@ -134,11 +134,18 @@ func Run(name string, args []string, umask int) int {
 		}
 		return tool.Run(ctx, args, os.Stdin, os.Stdout, os.Stderr)
 	}
-	if name == networkBootCommand || name == networkGuardCommand {
+	return runCommand(ctx, p, name, args)
+}
+
+// runCommand runs a command of pveagent that is no tool, and returns its exit code.
+func runCommand(ctx context.Context, p env, name string, args []string) int {
+	switch name {
+	case networkBootCommand, networkGuardCommand:
 		return runNetworkCommand(ctx, p, name)
-	}
-	if name == "guests" {
+	case "guests":
 		return guests(ctx, p, args)
+	case haSwitchCommand:
+		return haSwitch(ctx, p, args)
 	}
 	if name == "completion" && len(args) > 0 && tools[args[0]] != nil {
 		shell := "bash"

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -14,6 +15,7 @@ import (
 	hanode "etcpve/agents/ha/node"
 	"etcpve/agents/kit/reconcile"
 	clusterplan "etcpve/agents/plan/cluster"
+	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
@@ -58,8 +60,33 @@ func (o Options) haResources(_ context.Context, s *Snapshot) (all []problem.Find
 			err = cmp.Or(err, e)
 		}
 	}
+	all = append(all, o.stoppedManagers(s, tree)...)
 	frozen, e := s.frozenResources(tree, inactive == "" && s.HasQuorum())
 	return append(all, frozen...), errors.Join(err, e, s.haErr)
+}
+
+// stoppedManagers finds the online nodes on which an operator has stopped pve-ha-lrm or pve-ha-crm.
+func (o Options) stoppedManagers(s *Snapshot, tree *view.View) (all []problem.Finding) {
+	if requests, err := tree.HA(); err == nil && len(requests) == 0 {
+		return nil
+	}
+	nodes := map[string]members.Node{o.Node: {Online: true}} // a single node is not its own member
+	maps.Copy(nodes, s.Members.Nodes)
+	for node, member := range nodes {
+		lrm, err := hafiles.Tree{Root: o.Tree}.LRM(node)
+		if err != nil || !member.Online {
+			continue
+		}
+		if lrm.IsStopped {
+			all = append(all, found(problem.Problem{Condition: problem.HAStopped, Node: node, Object: "pve-ha-lrm"},
+				"pve-ha-lrm is stopped on node "+node+": its HA guests are neither restarted nor recovered, and it takes no others"))
+		}
+		if lrm.IsCRMStopped {
+			all = append(all, found(problem.Problem{Condition: problem.HAStopped, Node: node, Object: "pve-ha-crm"},
+				"pve-ha-crm is stopped on node "+node+": it cannot be the HA master"))
+		}
+	}
+	return all
 }
 
 // frozenResources finds the HA guests that should run and wait for an offline node. Each node is one problem.

@@ -46,6 +46,8 @@ func TestChecksOfHA(t *testing.T) {
 		{resources, files{status: frozenAndOffline}, []string{"ha-guest-down/n1/frozen"}},
 		{resources, files{status: frozenAndOffline, "nodes/n1/maintenance.json": `{"draining":true}`}, []string{"ha-guest-down/n1/frozen maintenance"}},
 		{resources, files{status: frozenAndOffline, "ha/resources.cfg": "vm: 100\n\tstate stopped\n"}, nil},
+		{resources, files{status: statusWith(`"freeze"`, ""), "nodes/n1/lrm_status": `{"mode":"restart","stopped":1}`}, []string{"ha-stopped/n1/pve-ha-lrm"}},
+		{resources, files{"nodes/n1/lrm_status": `{"mode":"active","crm_stopped":1}`}, []string{"ha-stopped/n1/pve-ha-crm"}},
 		{resources, disarmed, []string{"ha-inactive"}},
 		{recovery, nil, nil},
 		{recovery, disarmed, []string{"ha-unprotected"}},

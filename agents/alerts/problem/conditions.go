@@ -50,6 +50,7 @@ const (
 	HAError             = "ha-error"
 	HAGuestDown         = "ha-guest-down"
 	HAInactive          = "ha-inactive"
+	HAStopped           = "ha-stopped"
 	HAUnprotected       = "ha-unprotected"
 	JobFailed           = "job-failed"
 	LinkDown            = "link-down"
@@ -150,6 +151,9 @@ var Conditions = map[string]Condition{
 	HAInactive: {Severity: Warning, Action: List,
 		Meaning: "HA is disarmed, or has had no master for two minutes. If that lasts, ha-unprotected notifies it.",
 		Advice:  "Arm it with 'ha-manager crm-command arm-ha', or find out why it has no master with: journalctl -u pveagent-ha"},
+	HAStopped: {Severity: Warning, Action: Notify, Duration: 3600, IsListedAtOnce: true,
+		Meaning: "pve-ha-lrm or pve-ha-crm was stopped by hand, and the cluster has HA guests. The duration delays only its notification, not its place in the list.",
+		Advice:  "When the work is done, run on node {node}: systemctl start {object}"},
 	HAUnprotected: {Severity: Warning, Action: Notify, Duration: 900, IsListedAtOnce: true,
 		Meaning: "An HA guest would not survive the loss of its node. The duration delays only its notification, not its place in the list. It is silenced while a node is offline or in maintenance.",
 		Advice:  "Remove the cause, and check the result with: etcpve plan --fail NODE"},

@@ -55,6 +55,8 @@ type CRM struct {
 	idle     int  // rounds as a master since there was any service
 	disarmed bool // the watchdog stays closed
 	stopping bool
+
+	isStopped bool // by an operator; see SetStopped
 }
 
 // New returns a CRM that waits for quorum. The guard holds ha.ManagerLock.
@@ -72,6 +74,35 @@ func (c *CRM) Stop() {
 	if !c.stopping {
 		c.log.Info("server received shutdown request")
 		c.stopping = true
+	}
+}
+
+// SetStopped tells the CRM whether an operator has stopped pve-ha-crm. A stopped CRM gives up its
+// watchdog and the manager lock, and does not ask for them.
+func (c *CRM) SetStopped(isStopped bool) {
+	if isStopped == c.isStopped {
+		return
+	}
+	if c.isStopped = isStopped; !isStopped {
+		c.log.Info("pve-ha-crm was started again")
+		c.React()
+		return
+	}
+	c.log.Info("pve-ha-crm was stopped")
+	if c.state == Master || c.guard.Watching() {
+		c.resign()
+	}
+	if c.state != Waiting {
+		c.enter(Waiting)
+	}
+}
+
+// resign lets another node become the master at once.
+func (c *CRM) resign() {
+	c.guard.Unwatch()
+	c.log.Info("voluntary release CRM lock")
+	if !c.guard.Unlock() {
+		c.log.Notice("CRM lock release failed, let the lock timeout")
 	}
 }
 
@@ -95,6 +126,9 @@ func (l *look) get() (*View, error) {
 func (c *CRM) Step() (ended bool) { return c.step(false) }
 
 func (c *CRM) step(isExtra bool) (ended bool) {
+	if c.isStopped {
+		return c.stopping
+	}
 	l := &look{read: func() (View, error) { return c.read(isExtra) }}
 	c.transit(l)
 	ended = c.act(l)
@@ -241,11 +275,7 @@ func (c *CRM) succeed(l *look) {
 // lead does the work of a master.
 func (c *CRM) lead(l *look) (ended bool) {
 	if c.stopping {
-		c.guard.Unwatch()
-		c.log.Info("voluntary release CRM lock")
-		if !c.guard.Unlock() {
-			c.log.Notice("CRM lock release failed, let the lock timeout")
-		}
+		c.resign()
 		return true
 	}
 	if !c.cluster.Consistent() {

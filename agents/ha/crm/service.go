@@ -142,6 +142,9 @@ func (r *round) reachable(t task, c ha.Command) bool {
 	case c.Argument == t.s.Node:
 		r.log.Info("ignore service '%s' %s request - service already on node '%s'", t.sid, c.Verb, c.Argument)
 		return false
+	case bool(r.view.LRMs[c.Argument].IsStopped):
+		r.log.Err("ignore service '%s' %s request - pve-ha-lrm is stopped on node '%s'", t.sid, c.Verb, c.Argument)
+		return false
 	}
 	return true
 }

@@ -46,7 +46,12 @@ func (r *round) isPaused(sid, target string) bool {
 
 // fit judges a node for a service. Its own node always fits.
 func (r *round) fit(sid, node string) Fit {
-	if r.view.Check == nil || node == r.status.Services[sid].Node {
+	switch {
+	case node == r.status.Services[sid].Node:
+		return Fit{}
+	case bool(r.view.LRMs[node].IsStopped):
+		return Fit{Obstacle: "has pve-ha-lrm stopped"}
+	case r.view.Check == nil:
 		return Fit{}
 	}
 	return r.view.Check(Move{SID: sid, Target: node, IsRecovery: r.isRecovering(sid), After: r.recovered[node]})

@@ -81,3 +81,26 @@ func TestAShutdownInMaintenanceLeavesTheGuestsToTheMaster(t *testing.T) {
 		t.Errorf("after the master's order: ended %t, running %v, watchdog %v; want all off", ended, n.running, n.dog)
 	}
 }
+
+func TestAStoppedLRMShutsItsFrozenGuestsDownWithTheNode(t *testing.T) {
+	for _, policy := range []string{"conditional", "failover", "freeze", "migrate"} {
+		n, l := newNode(map[string]ha.Service{"vm:1": {State: ha.Started}})
+		h := &halter{}
+		l.Halter, n.policy = h, policy
+		l.Step()
+		if l.SetStopped(true); !l.Guard.Watching() || n.published.Mode != ha.ModeRestart {
+			t.Fatalf("%s: before the freeze, got the watchdog %v and the status %+v", policy, n.dog, n.published)
+		}
+		n.status.Services["vm:1"].State = ha.Freeze
+		if l.Step(); l.Guard.Watching() || !n.running["vm:1"] || !slices.Equal(n.published.Unguarded, []string{"vm:1"}) {
+			t.Fatalf("%s: after the freeze, got the watchdog %v and the status %+v", policy, n.dog, n.published)
+		}
+		l.Stop(Shutdown)
+		if ended := l.Step(); ended || !slices.Equal(h.asked, []string{"vm:1"}) {
+			t.Errorf("%s: ended %t, halted %q; want it to wait for vm:1", policy, ended, h.asked)
+		}
+		if clear(n.running); !l.Step() {
+			t.Errorf("%s: it has not ended after the guest was off", policy)
+		}
+	}
+}

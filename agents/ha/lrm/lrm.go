@@ -79,7 +79,9 @@ type LRM struct {
 	lostAt int64 // when the lock was lost
 	ending shutdown
 
-	isHalting bool // the Halter has taken over
+	isHalting  bool // the Halter has taken over
+	isStopped  bool // by an operator; see SetStopped
+	awaitsThaw bool // it has been stopped, and its services may still be frozen
 
 	configured   map[string]ha.Resource // as read since the last look; may be nil
 	configuredAt int64
@@ -115,7 +117,7 @@ func (l *LRM) Step() (ended bool) {
 	}
 	l.look()
 	l.obeyed = l.orders()
-	if next := transitions[l.state](l); next != l.state {
+	if next := l.nextState(); next != l.state {
 		l.enter(next)
 	}
 	if ended = duties[l.state](l); ended && l.leavesGuestsBehind() {
@@ -145,15 +147,31 @@ func (l *LRM) look() bool {
 	if l.ending.asked {
 		return true
 	}
-	switch {
-	case bool(status.Requests[l.Node].Maintenance):
-		l.mode = ha.ModeMaintenance
-	case status.Disarm != nil:
-		l.mode = ha.ModeDisarm
-	case l.mode == ha.ModeMaintenance || l.mode == ha.ModeDisarm:
-		l.mode = ha.ModeActive
-	}
+	l.awaitsThaw = l.isStopped || l.awaitsThaw && l.hasFrozenService()
+	l.mode = l.wantedMode()
 	return true
+}
+
+// wantedMode is the mode of an LRM that is not ending. Maintenance waits for the services that a stop
+// has frozen, because the CRM neither thaws nor moves them in that mode.
+func (l *LRM) wantedMode() ha.Mode {
+	putsOffMaintenance := l.awaitsThaw && l.hasFrozenService()
+	switch {
+	case bool(l.seen.Requests[l.Node].Maintenance) && !putsOffMaintenance:
+		return ha.ModeMaintenance
+	case l.seen.Disarm != nil:
+		return ha.ModeDisarm
+	case l.isStopped:
+		return ha.ModeRestart
+	}
+	return ha.ModeActive
+}
+
+func (l *LRM) nextState() ha.LRMState {
+	if l.isStopped && !l.Guard.Watching() {
+		return ha.LRMWait
+	}
+	return transitions[l.state](l)
 }
 
 // transitions return the next state from each state.
@@ -333,6 +351,10 @@ func (l *LRM) serve() (ended bool) {
 			ended = l.finish()
 		case !l.Cluster.Consistent():
 			l.Log.Notice("temporary inconsistent cluster state (cfs restart?), skip round")
+		case l.isStopped && l.mode == ha.ModeRestart:
+			if isReleased := l.finish(); isReleased {
+				l.enter(ha.LRMWait)
+			}
 		default:
 			l.doServices()
 		}
@@ -341,7 +363,7 @@ func (l *LRM) serve() (ended bool) {
 	return ended
 }
 
-// finish does the last work before the LRM ends.
+// finish does the last work before the LRM ends, or is stopped by an operator.
 func (l *LRM) finish() (ended bool) {
 	if l.mode == ha.ModeRestart { // the CRM freezes no service that it has told to move
 		moving := maps.Clone(l.seen.Services)
@@ -449,6 +471,7 @@ func (l *LRM) publishWith(unguarded []string) bool {
 		GoesDown:  ha.Flag(l.ending.withNode() && l.mode == ha.ModeMaintenance),
 		IsLeaving: ha.Flag(l.ending.withNode()),
 		Unguarded: unguarded,
+		IsStopped: ha.Flag(l.isStopped && !l.ending.withNode()),
 	}
 	if !l.Cluster.Quorate() {
 		return false

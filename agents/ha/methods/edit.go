@@ -61,7 +61,7 @@ func (d domain) set(ctx context.Context, c *method.Call) error {
 	if request := ha.Request(c.Values["state"]); request != "" && request != ha.WantDisabled && request != ha.WantIgnored {
 		sid, _ := d.sid(c) // a failure costs only the warning
 		status, _ := d.Status()
-		warnIfStuck(c, sid, status)
+		d.warnIfStuck(c, sid, status)
 	}
 	return d.edit(ctx, files.Resources, func(file *section.Document) error { return put(file, id, c, "sid") })
 }

@@ -81,7 +81,7 @@ func Orders(root string) []method.Method {
 	d := newDomain(root, "")
 	return []method.Method{
 		{Tool: "ha-manager crm-command stop <sid> <timeout>", Text: "Request that an HA resource is shut down. With a timeout of 0, it is stopped immediately.",
-			Do: method.Silent(d.order("stop", "sid", "timeout")), Keys: name("sid").With(schema.Keys{"timeout": schema.Integer().Min(0).Must().Help("Seconds to wait for a clean shutdown; 0 stops the guest immediately.")})},
+			Do: method.Silent(d.stop), Keys: name("sid").With(schema.Keys{"timeout": schema.Integer().Min(0).Must().Help("Seconds to wait for a clean shutdown; 0 stops the guest immediately.")})},
 		{Tool: "ha-manager crm-command node-maintenance enable <node>", Text: "Put a node into maintenance mode. HA moves its resources to other nodes.",
 			Do: method.Silent(d.enableMaintenance), Keys: name("node")},
 		{Tool: "ha-manager crm-command node-maintenance disable <node>", Text: "Take a node out of maintenance mode, so that HA uses it again.",

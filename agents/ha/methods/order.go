@@ -46,6 +46,19 @@ func (d domain) setMaintenance(ctx context.Context, c *method.Call) error {
 	return d.order("disable-node-maintenance", "node")(ctx, c)
 }
 
+// stop queues the stop of a service, unless its LRM is stopped: the master drops that order when it thaws the service.
+func (d domain) stop(ctx context.Context, c *method.Call) error {
+	sid, err := d.managed(c)
+	if err != nil {
+		return err
+	}
+	status, _ := d.Status() // without it, the master has no service to freeze
+	if s := status.Services[sid]; s != nil && d.isLRMStopped(s.Node) {
+		return fmt.Errorf("cannot stop service '%s': pve-ha-lrm is stopped on node '%s'; start it, or run 'ha-manager set %[1]s --state ignored' first", sid, s.Node)
+	}
+	return d.order("stop", "sid", "timeout")(ctx, c)
+}
+
 // enableMaintenance warns of the guests that will not leave the node, and queues the command.
 func (d domain) enableMaintenance(ctx context.Context, c *method.Call) error {
 	status, err := d.Status()
@@ -95,6 +108,9 @@ func (d domain) motion(verb string) func(context.Context, *method.Call) (any, er
 		if len(blocking) > 0 {
 			return nil, fmt.Errorf("cannot %s service '%s' to node '%s': negative affinity with %s there", verb, sid, node, strings.Join(blocking, ", "))
 		}
+		if d.isLRMStopped(node) {
+			return nil, fmt.Errorf("cannot %s service '%s' to node '%s': pve-ha-lrm is stopped there", verb, sid, node)
+		}
 		verdict := d.checkOtherNodes(sid, placement.Migration)[node]
 		if verdict.MissingStorages != nil {
 			return nil, fmt.Errorf("cannot %s service '%s' to node '%s': it lacks the storage %s", verb, sid, node, strings.Join(verdict.MissingStorages, ", "))
@@ -106,7 +122,7 @@ func (d domain) motion(verb string) func(context.Context, *method.Call) (any, er
 		if len(along) > 0 {
 			r["comigrated-resources"] = along
 		}
-		warnIfStuck(c, sid, status)
+		d.warnIfStuck(c, sid, status)
 		d.warnOfReturn(c, sid, node, constraints, status)
 		return r, queue(ctx, c)
 	}

@@ -76,8 +76,9 @@ func (d domain) current(_ context.Context, c *method.Call) (any, error) {
 	}
 	all := []method.Record{{"id": "quorum", "type": "quorum", "node": d.node, "status": quorum, "quorate": method.Flag(members.Quorate)}}
 	if status.Master != "" {
+		lrm, _ := d.LRM(status.Master) // its own record reports a failure
 		all = append(all, method.Record{"id": "master", "type": "master", "node": status.Master, "timestamp": status.Timestamp,
-			"status": standing(status.Master, "active", status.Timestamp)})
+			"status": fmt.Sprintf("%s (%s)", status.Master, status.DescribeMaster(lrm, host.Now()))})
 	}
 	if d := status.Disarm; d != nil {
 		all = append(all, method.Record{"id": "fencing", "type": "fencing", "node": status.Master, "armed-state": d.State, "resource_mode": d.Mode,

@@ -42,7 +42,7 @@ func Tasks(root string) map[string]task.Handler {
 	}
 	return map[string]task.Handler{
 		Start: pass("start", d.set, func(task.Request) schema.Values { return schema.Values{"state": "started"} }),
-		Stop:  pass("stop", d.order("stop", "sid", "timeout"), func(r task.Request) schema.Values { return schema.Values{"timeout": cmp.Or(r.Params["timeout"], "0")} }),
+		Stop:  pass("stop", d.stop, func(r task.Request) schema.Values { return schema.Values{"timeout": cmp.Or(r.Params["timeout"], "0")} }),
 		Migrate: pass("migration", func(ctx context.Context, c *method.Call) error {
 			answer, err := d.motion("migrate")(ctx, c)
 			if along := Along("migrate", answer); err == nil && along != "" {

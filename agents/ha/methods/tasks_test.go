@@ -37,3 +37,21 @@ func TestTasksPassWishesOn(t *testing.T) {
 		}
 	}
 }
+
+func TestWhatAStoppedLRMCannotDoIsRefused(t *testing.T) {
+	tr := files.Tree{Root: t.TempDir()}
+	for name, text := range map[string]string{
+		"nodes/n1/qemu-server/100.conf": "", files.Resources: "vm: 100\n", files.Status: `{"service_status":{"vm:100":{"node":"n1","state":"freeze"}}}`,
+		files.LRMStatus("n1"): `{"mode":"restart","stopped":1}`, files.LRMStatus("n2"): `{"mode":"restart","stopped":1}`,
+	} {
+		if err := tr.Write(name, text); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, kind := range []string{Stop, Migrate} {
+		err := Tasks(tr.Root)[kind](t.Context(), task.Request{Type: kind, ID: "100", Params: map[string]string{"target": "n2"}}, &task.Log{})
+		if queued, _ := tr.Queued(); err == nil || !strings.Contains(err.Error(), "pve-ha-lrm is stopped") || len(queued) > 0 {
+			t.Errorf("%s: got the error %v and the commands %q, want a refusal", kind, err, queued)
+		}
+	}
+}

@@ -84,12 +84,24 @@ func (d domain) warnOfReturn(c *method.Call, sid, target string, constraints rul
 	}
 }
 
+// isLRMStopped reports whether an operator has stopped pve-ha-lrm on a node.
+func (d domain) isLRMStopped(node string) bool {
+	lrm, err := d.LRM(node)
+	return err == nil && bool(lrm.IsStopped)
+}
+
 // warnIfStuck warns that the master will not act on a request, because it has given up on the service or waits for its node.
-func warnIfStuck(c *method.Call, sid string, status ha.ManagerStatus) {
-	if s := status.Services[sid]; s != nil && s.State == ha.Failed {
+func (d domain) warnIfStuck(c *method.Call, sid string, status ha.ManagerStatus) {
+	s := status.Services[sid]
+	if s == nil {
+		return
+	}
+	if s.State == ha.Failed {
 		c.Warnf("warning: service '%s' in error state, must be disabled and fixed first: ha-manager set %[1]s --state disabled", sid)
 	}
 	if status.WaitsForOfflineNode(sid) {
-		c.Warnf("warning: service '%s' is frozen, and nothing happens until node %s is back; if it is dead, see 'A node is dead' in etcpve-troubleshooting(7)", sid, status.Services[sid].Node)
+		c.Warnf("warning: service '%s' is frozen, and nothing happens until node %s is back; if it is dead, see 'A node is dead' in etcpve-troubleshooting(7)", sid, s.Node)
+	} else if d.isLRMStopped(s.Node) {
+		c.Warnf("warning: service '%s' is frozen, and nothing happens until pve-ha-lrm is started on node %s", sid, s.Node)
 	}
 }

@@ -38,10 +38,9 @@ func (a Admission) WhyNotAdmitted(g layout.Guest) string {
 // It reads the run directory, because the node's lrm_status may date from before a reset.
 func (a Admission) isGuarded(sid string) bool {
 	o := Options{RunDir: cmp.Or(a.RunDir, DefaultRun)}
-	_, _, isArmed := o.ledger().Recall(string(fence.LRM))
 	_, _, isArming := o.ledger().Recall(arming)
 	var list guarded
-	return isArmed && !isArming && statefile.Load(o.guardedFile(), guardedFormat, &list) == nil && slices.Contains(list.Services, sid)
+	return o.isArmed(fence.LRM) && !isArming && statefile.Load(o.guardedFile(), guardedFormat, &list) == nil && slices.Contains(list.Services, sid)
 }
 
 // arming is the note in the ledger that the LRM has opened the watchdog, and has not renewed its lock since.

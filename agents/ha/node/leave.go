@@ -54,20 +54,32 @@ func (a *Agent) reason(ctx context.Context, s system) lrm.Leave {
 			return why
 		}
 	}
+	return listJobs(ctx, s).reason()
+}
+
+// jobs are the types of systemd's queued jobs, such as start or restart, by unit.
+type jobs map[string]string
+
+// listJobs returns no jobs on a machine without systemd.
+func listJobs(ctx context.Context, s system) jobs {
 	ctx, cancel := context.WithTimeout(ctx, jobTimeout)
 	defer cancel()
 	out, err := s.Run(ctx, host.Command{Argv: []string{"systemctl", "list-jobs", "--full", "--no-legend", "--plain"}})
 	if err != nil {
-		return lrm.Restart // no systemd
+		return nil
 	}
-	starting := map[string]bool{}
+	all := jobs{}
 	for line := range strings.Lines(string(out)) {
-		if words := strings.Fields(line); len(words) >= 3 && words[2] == "start" {
-			starting[words[1]] = true
+		if words := strings.Fields(line); len(words) >= 3 && words[2] != "nop" { // a unit can have that one beside its job
+			all[words[1]] = words[2]
 		}
 	}
+	return all
+}
+
+func (j jobs) reason() lrm.Leave {
 	for _, t := range targets {
-		if starting[t.unit] {
+		if j[t.unit] == "start" {
 			return t.why
 		}
 	}

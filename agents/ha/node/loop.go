@@ -23,6 +23,7 @@ type manager interface {
 	Step() (ended bool)
 	Tick()
 	React()
+	SetStopped(bool)
 }
 
 // A signal wakes a loop. Signals that come while it is busy count as one.
@@ -41,8 +42,9 @@ func (s signal) raise() {
 type loop struct {
 	manager
 	turn
-	interval time.Duration
-	stop     func()
+	interval  time.Duration
+	stop      func()
+	isStopped func() bool // by an operator
 
 	jobEnded   signal // nil for the CRM
 	onJobEnded func()
@@ -56,6 +58,7 @@ func (l loop) run(ctx context.Context, c clock) {
 	defer rounds.Stop()
 	defer ticks.Stop()
 	asked := l.asked
+	l.SetStopped(l.isStopped())
 	for hasEnded := l.Step(); !hasEnded; {
 		select {
 		case <-ctx.Done():
@@ -68,6 +71,7 @@ func (l loop) run(ctx context.Context, c clock) {
 		case <-rounds.C:
 			hasEnded = l.Step()
 		case <-ticks.C:
+			l.SetStopped(l.isStopped())
 			l.Tick()
 		case <-l.changed:
 			l.React()

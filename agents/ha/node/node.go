@@ -79,6 +79,15 @@ func newTurn() turn {
 	return turn{make(chan struct{}), make(chan struct{}), new(sync.Once), newSignal()}
 }
 
+func (t turn) isAsked() bool {
+	select {
+	case <-t.asked:
+		return true
+	default:
+		return false
+	}
+}
+
 // end asks the manager to end and waits for it.
 func (t turn) end(ctx context.Context) error {
 	t.once.Do(func() { close(t.asked) })
@@ -133,12 +142,13 @@ func (a *Agent) guard(client fence.Name, lock string, locks *locks, log ha.Log) 
 	if client == fence.LRM {
 		dog = admittingWatchdog{dog, a.ledger()}
 	}
+	dog = stoppableWatchdog{dog, func() bool { return a.isStopped(client) }}
 	guard := ha.NewGuard(lock, locks, dog, log)
 	guard.WantedLease = func() ha.Lease {
 		s, _ := files.Tree{Root: a.Tree}.Settings() // what could not be read is at its default
 		return s.Lease
 	}
-	if _, _, isArmed := a.ledger().Recall(string(client)); isArmed {
+	if a.isArmed(client) {
 		log.Notice("taking over the armed watchdog of lock '%s'", lock)
 		guard.Inherit()
 	}
@@ -149,13 +159,15 @@ func (a *Agent) runLRM(ctx context.Context, at cluster) {
 	log := a.logger("lrm")
 	announced, jobEnded := false, newSignal()
 	g := guests{ctx: ctx, files: at.files, node: a.Node, runners: a.Guests, awaitStorage: a.AwaitStorage, log: log}
+	store := &lrmStore{cluster: at, announce: a.listGuarded, isCRMStopped: func() bool { return a.isStopped(fence.CRM) }}
 	m := lrm.New(lrm.Config{
-		Node: a.Node, Cluster: at, Store: &lrmStore{cluster: at, announce: a.listGuarded}, Log: log, Announced: &announced, Workers: workers, JobEnded: jobEnded.raise,
+		Node: a.Node, Cluster: at, Store: store, Log: log, Announced: &announced, Workers: workers, JobEnded: jobEnded.raise,
 		Guests: g, Halter: a.newHalter(g),
 		Guard: a.guard(fence.LRM, ha.AgentLock(a.Node), newLocks(a.Tree, a.clock), log),
 	})
 	stop := func() { m.Stop(a.reason(ctx, host.System{})) }
-	loop{manager: m, turn: a.lrm, interval: lrmRound, stop: stop, jobEnded: jobEnded, onJobEnded: m.Continue}.run(ctx, a.clock)
+	isStopped := func() bool { return a.isStopped(fence.LRM) }
+	loop{manager: m, turn: a.lrm, interval: lrmRound, stop: stop, isStopped: isStopped, jobEnded: jobEnded, onJobEnded: m.Continue}.run(ctx, a.clock)
 	m.Wait()
 }
 
@@ -165,7 +177,8 @@ func (a *Agent) runCRM(ctx context.Context, at cluster) {
 	guard := a.guard(fence.CRM, ha.ManagerLock, locks, log)
 	store := crmStore{cluster: at, ctx: ctx, locks: locks, guard: guard, log: log, tell: a.explain, noted: new(notes)}
 	m := crm.New(a.Node, at, store, store, guard, log)
-	loop{manager: m, turn: a.crm, interval: crmRound, stop: m.Stop}.run(ctx, a.clock)
+	isStopped := func() bool { return a.isStopped(fence.CRM) }
+	loop{manager: m, turn: a.crm, interval: crmRound, stop: m.Stop, isStopped: isStopped}.run(ctx, a.clock)
 }
 
 // Leave ends the managers in order: the LRM first, which needs a CRM to see to

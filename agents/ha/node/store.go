@@ -316,7 +316,8 @@ type lrmStore struct {
 	at     time.Time
 	format int // that the master permits
 
-	announce func(mine []string) // gets this node's services whenever they were read; may be nil
+	announce     func(mine []string) // gets this node's services whenever they were read; may be nil
+	isCRMStopped func() bool         // may be nil
 }
 
 // Status reads ha/manager_status, and notes the services that may run on this node.
@@ -340,8 +341,10 @@ func (s *lrmStore) Resources() (map[string]ha.Resource, error) {
 // Publish writes the node's lrm_status. One that waits for work and has nothing
 // new to say says so once a minute.
 func (s *lrmStore) Publish(status ha.LRMStatus) error {
+	status.IsCRMStopped = ha.Flag(s.isCRMStopped != nil && s.isCRMStopped())
 	idle := status.State == ha.LRMWait && len(status.Results)+len(s.last.Results) == 0
 	isSame := s.last.State == status.State && s.last.Mode == status.Mode && s.last.IsLeaving == status.IsLeaving && slices.Equal(s.last.Unguarded, status.Unguarded)
+	isSame = isSame && s.last.IsStopped == status.IsStopped && s.last.IsCRMStopped == status.IsCRMStopped
 	if idle && isSame && time.Since(s.at) < idlePublish && s.published() {
 		return nil
 	}

@@ -53,7 +53,7 @@ func checkTimedStorms(t *testing.T, runs uint64) {
 
 // stormEvents begin the log lines of what the runs have to include.
 var stormEvents = []string{"clock drift", "pause", "partition", "power cut", "crash", "ha-lease", "reset by its watchdog", "recover service",
-	"not reset", "hand-over", "fails again"}
+	"not reset", "hand-over", "fails again", "pve-ha-lrm was stopped", "pve-ha-lrm was started", "pve-ha-crm was stopped"}
 
 // TestTheStormsNoticeAMissingSafeguard tests the test.
 func TestTheStormsNoticeAMissingSafeguard(t *testing.T) {
@@ -180,6 +180,7 @@ func timedStorm(seed uint64, d defects) (problem string, log []Record) {
 	w := newTimedCluster(scenario, func(r Record) { log = append(log, r) })
 	w.defects = d
 	w.defects.keepsFencedLocks = d.keepsFencedLocks || seed%3 == 0 // as a master of an older release does
+	w.defects.ignoresStops = seed%4 == 1                           // likewise
 	w.duringMigration = func(source, target *machine) {
 		if fault := random.IntN(20); fault < 2 {
 			[]*machine{source, target}[fault].fail(random, "fails during a migration")
@@ -194,12 +195,22 @@ func timedStorm(seed uint64, d defects) (problem string, log []Record) {
 		w.run(randomDuration(random, 3*time.Second))
 	}
 	w.failTwice(random)
+	operator := rand.New(rand.NewPCG(seed, 2))
 	for range 20 {
+		if seed%2 == 1 {
+			w.switchManager(operator)
+		}
 		w.run(randomDuration(random, 25*time.Second))
 		w.disturb(random)
 	}
 	w.run(time.Minute)
 	return w.problem, log
+}
+
+// switchManager stops or starts an LRM or a CRM by hand.
+func (w *timedCluster) switchManager(random *rand.Rand) {
+	m, daemon := w.machines[random.IntN(len(w.machines))], []string{"lrm", "lrm", "crm"}[random.IntN(3)]
+	m.stopped[daemon] = !m.stopped[daemon]
 }
 
 // fail cuts the power or the network of a machine.

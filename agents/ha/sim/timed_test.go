@@ -32,6 +32,7 @@ type timedCluster struct {
 // defects switch safeguards off, to show that the runs would notice.
 type defects struct {
 	lateReset        time.Duration // of each device
+	ignoresStops     bool          // the master does not know that an LRM is stopped
 	keepsFencedLocks bool          // the master gives no lock back
 	admitsAlways     bool          // guests start and arrive on any node
 	trustsDevice     bool          // nothing happens if the device does not reset
@@ -53,10 +54,11 @@ type machine struct {
 	ignoresLeases bool          // its pmxcfs is of an older release
 	neverResets   bool          // its device has no effect
 
-	booted    time.Duration // its pmxcfs counts the default lease of older locks from here
-	ledger    int           // changes when the node forgets which locks it holds
-	guarded   []string      // the services that the watchdog process would kill
-	isArming  bool          // its LRM has opened the watchdog, and not renewed its lock since
+	booted    time.Duration   // its pmxcfs counts the default lease of older locks from here
+	ledger    int             // changes when the node forgets which locks it holds
+	guarded   []string        // the services that the watchdog process would kill
+	isArming  bool            // its LRM has opened the watchdog, and not renewed its lock since
+	stopped   map[string]bool // by an operator, for "lrm" and "crm"
 	processes []*process
 	deadlines deadlines
 	replica   ha.ManagerStatus // as it was when the node was last connected
@@ -74,6 +76,7 @@ type process struct {
 		Step() bool
 		Tick()
 		React()
+		SetStopped(bool)
 	}
 	guard               *ha.Guard
 	deadline            *time.Duration // among those of its machine
@@ -114,7 +117,7 @@ func (m *machine) after(from, d time.Duration) time.Duration {
 func (m *machine) boot() {
 	if !m.Power {
 		m.Power, m.Network, m.deadlines = true, true, deadlines{}
-		m.booted, m.guarded = m.world.now, nil
+		m.booted, m.guarded, m.stopped = m.world.now, nil, map[string]bool{}
 		m.ledger++
 		m.startProcesses(0)
 	}
@@ -216,6 +219,7 @@ func (p *process) work() {
 		}
 		p.isBusy = false
 	}()
+	p.manager.SetStopped(p.on.stopped[p.daemon])
 	switch now := p.on.world.now; {
 	case p.nextRound <= now:
 		p.nextRound = p.on.after(now, p.round)
@@ -344,6 +348,10 @@ func (p *process) View() (crm.View, error) {
 	defer p.mayPause()
 	v, err := crmStore{p.nodeAccess}.View()
 	v.Now, v.LRMs, v.Resources = p.Now(), maps.Clone(v.LRMs), maps.Clone(v.Resources)
+	for node, status := range v.LRMs {
+		status.IsStopped = status.IsStopped && ha.Flag(!p.on.world.defects.ignoresStops)
+		v.LRMs[node] = status
+	}
 	return v, err
 }
 

@@ -88,6 +88,8 @@ func (p *planner) moveOf(g Guest, places *placer) Move {
 		return Move{Outcome: Blocks, Reason: "it is locked (" + g.Lock + ")"}
 	case g.Managed && p.HA.Disarmed:
 		return Move{Outcome: Blocks, Reason: "HA manages it, and is disarmed"}
+	case g.Managed && p.HA.IsStopped:
+		return Move{Outcome: Blocks, Reason: "HA manages it, and pve-ha-lrm is stopped"}
 	case g.OnDrain == maintenance.Shutdown && !g.Managed:
 		return Move{Outcome: ShutsDown}
 	}

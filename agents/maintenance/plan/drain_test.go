@@ -304,3 +304,11 @@ func TestBalancingMovesOneVMAndDoesNotCircle(t *testing.T) {
 	c.now = c.now.Add(guestPause)
 	c.expect("n1: balance VM 102 to n3")
 }
+
+func TestAStoppedLRMBlocksTheDrain(t *testing.T) {
+	c := newCluster(t)
+	c.ha.InUse, c.ha.IsStopped = true, true
+	c.vm(101, "n1", 1).Managed, c.file = true, "drain: n1\n"
+	c.expect()
+	c.expectWaiting("n1", "VM 101: HA manages it, and pve-ha-lrm is stopped")
+}

@@ -90,6 +90,7 @@ func (g Guest) isRestartedByMove() bool {
 type HA struct {
 	InUse       bool // there are HA resources
 	Disarmed    bool
+	IsStopped   bool // pve-ha-lrm, on this node
 	Maintenance bool // is requested for the node, or the request is queued
 	IsMoving    bool // a guest is on its way, or the node is still leaving maintenance mode
 

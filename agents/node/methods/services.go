@@ -19,8 +19,9 @@ import (
 // agents here, which restart together.
 var units = map[string]string{
 	"chrony": "chrony.service", "corosync": "", "cron": "cron.service", "ksmtuned": "ksmtuned.service", "lxcfs": "lxcfs.service",
-	"postfix": "postfix.service", "proxmox-firewall": "", "pve-cluster": "pve-cluster.service", "pve-firewall": agents, "pve-ha-crm": agents,
-	"pve-ha-lrm": agents, "pve-lxc-syscalld": "", "pve-notify-worker": agents, "pvedaemon": agents, "pvefw-logger": agents, "pveproxy": agents, "pvescheduler": agents,
+	"postfix": "postfix.service", "proxmox-firewall": "", "pve-cluster": "pve-cluster.service", "pve-firewall": agents,
+	"pve-ha-crm": "pve-ha-crm.service", "pve-ha-lrm": "pve-ha-lrm.service",
+	"pve-lxc-syscalld": "", "pve-notify-worker": agents, "pvedaemon": agents, "pvefw-logger": agents, "pveproxy": agents, "pvescheduler": agents,
 	"pvestatd": agents, "qmeventd": agents, "spiceproxy": agents, "sshd": "ssh.service", "syslog": "rsyslog.service",
 	"systemd-journald": "systemd-journald.service", "systemd-timesyncd": "systemd-timesyncd.service",
 }

@@ -56,7 +56,7 @@ func (t tool) status(_ context.Context, c *cli.Call) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "quorum %s\n", s.quorum)
 	if s.manager.Master != "" {
-		fmt.Fprintf(&b, "master %s (%s)\n", s.manager.Master, ha.DescribeAge("active", s.manager.Timestamp, time.Now()))
+		fmt.Fprintf(&b, "master %s (%s)\n", s.manager.Master, s.manager.DescribeMaster(s.lrms[s.manager.Master], time.Now()))
 	}
 	if d := s.manager.Disarm; d != nil {
 		fmt.Fprintf(&b, "fencing %s (%s)\n", d.State, d.Mode)

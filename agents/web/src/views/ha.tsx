@@ -192,6 +192,8 @@ const watchdogStates: Record<string, Text> = {
 	lost_agent_lock: "watchdogExpiring",
 	idle: "watchdogIdle",
 	wait_for_agent_lock: "watchdogIdle",
+	stopping: "watchdogArmed",
+	stopped: "watchdogIdle",
 };
 
 export function HA() {

@@ -19,6 +19,7 @@ const clusterViews: Record<string, string> = {
 	"ha-error": "highAvailability",
 	"ha-guest-down": "highAvailability",
 	"ha-inactive": "highAvailability",
+	"ha-stopped": "highAvailability",
 	"ha-unprotected": "highAvailability",
 	"no-backup-job": "backupJobs",
 	"notification-failed": "notifications",
