@@ -5,9 +5,10 @@ import (
 	"strings"
 	"testing"
 
-	browser "github.com/chromedp/chromedp"
-
+	"etcpve/cfs/format/user"
 	"etcpve/fixtures/long"
+
+	browser "github.com/chromedp/chromedp"
 )
 
 // A thing is one of a register: how its form is filled in, and the file that tells of it.
@@ -67,6 +68,9 @@ func TestRegistersInTheBrowser(t *testing.T) {
 	v.part("why HA chose a node", func(v *visitor) {
 		v.does("#/guest/101", "?Why this node", "?stopped on n1", "#/highAvailability", "?Armed:", "?101 kept", "?Watchdog", "#/guest/101", "More", "High availability", "?Requested state", "Cancel")
 	})
+	v.part("a network in a pool", (*visitor).poolsNetwork)
+	v.part("an expression", (*visitor).keepsExpression)
+	v.part("a new secret", (*visitor).regeneratesToken)
 	v.part("a rule on a phone", (*visitor).readsRule)
 	v.part("a moment", (*visitor).goesBack)
 	v.part("graphs", (*visitor).readsGraphs)
@@ -93,6 +97,33 @@ func (one thing) lives(v *visitor) {
 	v.acts(one.name, "Remove")
 	v.does("Remove", ".")
 	v.await("the end of "+one.name, func() bool { return !strings.Contains(v.read(one.file), one.says) })
+}
+
+func (v *visitor) poolsNetwork() {
+	v.write("user.cfg", v.read("user.cfg")+"pool:lab::::vnet/office/lan/5,vnet/office/lan/6:\n")
+	v.does("#/pool/lab/members")
+	v.acts("network/vnet/office/lan/5", "Remove")
+	v.does("Remove", ".", "!lan/5", "?vnet/office/lan/6")
+	v.saved("user.cfg", "pool:lab::::vnet/office/lan/6:")
+}
+
+func (v *visitor) keepsExpression() {
+	const line = "\texpression {\"any-of\":[{\"constant\":true},{\"constant\":false}]}\n"
+	v.write("notifications.cfg", "matcher: nested\n"+line+"\ttarget mail-to-root\n")
+	v.does("#/notifications", "?By its expression")
+	v.acts("nested", "Edit")
+	v.does("comment=kept", "Save", ".")
+	v.saved("notifications.cfg", "comment kept")
+	v.saved("notifications.cfg", line)
+}
+
+func (v *visitor) regeneratesToken() {
+	v.does("#/account", "API tokens: Add", "tokenid=ci", "Add", "?Copy the token now", "Close", ".")
+	v.acts("ci", "Edit")
+	v.does("regenerate=1", "Save", "?Copy the token now")
+	secret := user.Secrets(v.read(user.TokenFile))["root@pam!ci"]
+	v.until(`all("dialog *").some((e) => (e.value ?? e.textContent) === %q)`, "root@pam!ci="+secret)
+	v.does("Close", ".")
 }
 
 // readsRule finds what a rule of the firewall is about, though its columns have no room.
