@@ -50,7 +50,7 @@ func TestSchemaHasTheFactsOfForms(t *testing.T) {
 		"hook script":     {fields[vm]["hookscript"].Privileges, nil},
 		"host name":       {fields[container]["hostname"].Privileges, []string{"VM.Config.Network"}},
 		"mount point":     {fields[container]["mp0"].Privileges, []string{"VM.Config.Disk"}},
-		"content of LVM":  {fields[storages]["content"].Contents["lvm"].Allowed, []string{"images", "rootdir"}},
+		"content of LVM":  {fields[storages]["content"].Contents["lvm"].Allowed, []string{"images", "vm-vol", "vm-state", "rootdir", "ct-vol"}},
 		"usual content":   {fields[storages]["content"].Contents["cephfs"].Default, []string{"backup"}},
 	} {
 		if !slices.Equal(c.got, c.want) {

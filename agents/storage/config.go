@@ -130,6 +130,9 @@ func (c *Config) Keeps(content string) error {
 	if c.Content().Accepts(content) {
 		return nil
 	}
+	if general := contenttype.General(content); !c.Content().Has(general) {
+		content = general // a specific type is named only to those who use them
+	}
 	return fmt.Errorf("storage '%s' does not support content-type '%s'", c.ID, content)
 }
 
