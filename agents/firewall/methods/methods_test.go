@@ -10,7 +10,12 @@ import (
 )
 
 func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
-	methods, known := Table(Options{}), map[string]string{"PUT /nodes/{node}/firewall/options: append_input": "Proxmox VE always appends its jumps"}
+	methods, known := Table(Options{}), map[string]string{
+		"PUT /cluster/firewall/options: log_ratelimit accepts":                  "only the name of its format is published",
+		"PUT /nodes/{node}/firewall/options: append_input":                      "Proxmox VE always appends its jumps",
+		"PUT /nodes/{node}/firewall/options: protection_synflood_burst accepts": methodtest.Narrowed,
+		"PUT /nodes/{node}/firewall/options: protection_synflood_rate accepts":  methodtest.Narrowed,
+	}
 	for _, m := range methods {
 		if m.Verb() == "POST" && m.Keys["moveto"] != nil {
 			known[m.At+": moveto"] = "a position that no setting overrides, for the web interface"

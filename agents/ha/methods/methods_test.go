@@ -8,7 +8,10 @@ import (
 )
 
 func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
-	methodtest.Check(t, Table("", ""), map[string]string{"POST /cluster/ha/resources/{sid}/migrate: resource-type": "Proxmox VE detects it too"})
+	methodtest.Check(t, Table("", ""), map[string]string{
+		"POST /cluster/ha/resources/{sid}/migrate: resource-type is optional": "Proxmox VE detects it too",
+		"POST /cluster/ha/rules: resources is optional":                       "each type of rule requires it",
+	})
 }
 
 func TestServicesUnderHighAvailability(t *testing.T) {

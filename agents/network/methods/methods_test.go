@@ -18,8 +18,14 @@ import (
 )
 
 func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
-	methodtest.Check(t, slices.DeleteFunc(Table(Options{}), func(m method.Method) bool { return strings.HasPrefix(m.Path(), "/etcpve/") }), map[string]string{
-		"POST /nodes/{node}/network: dhcp": "Proxmox VE can only keep DHCP", "PUT /nodes/{node}/network/{iface}: dhcp": "Proxmox VE can only keep DHCP"})
+	known := map[string]string{}
+	for _, at := range []string{"POST /nodes/{node}/network: ", "PUT /nodes/{node}/network/{iface}: "} {
+		known[at+"dhcp"] = "Proxmox VE can only keep DHCP"
+		for _, key := range []string{"comments", "comments6", "ovs_options"} {
+			known[at+key+" accepts"] = "what ifupdown would run is refused for others than root"
+		}
+	}
+	methodtest.Check(t, slices.DeleteFunc(Table(Options{}), func(m method.Method) bool { return strings.HasPrefix(m.Path(), "/etcpve/") }), known)
 }
 
 const before = `auto lo

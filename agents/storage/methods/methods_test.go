@@ -31,6 +31,12 @@ func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
 		"GET /storage: type":  "datastore is a type of our own",
 		"POST /storage: type": "datastore is a type of our own",
 
+		"PUT /storage/{storage}: type is optional":              "Proxmox VE looks it up too",
+		"PUT /storage/{storage}: server is no parameter":        "Proxmox VE took it before 9.3",
+		"POST /storage: authsupported is no parameter":          "Proxmox VE took it before 9.3",
+		"POST /storage: saferemove_throughput accepts":          methodtest.Narrowed,
+		"PUT /storage/{storage}: saferemove_throughput accepts": methodtest.Narrowed,
+
 		"POST /storage: server2":            "of glusterfs, which Proxmox VE 8 has",
 		"POST /storage: transport":          "of glusterfs",
 		"POST /storage: volume":             "of glusterfs",

@@ -3,10 +3,8 @@
 package methodtest
 
 import (
-	"encoding/json"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -19,25 +17,6 @@ import (
 	"etcpve/fixtures/golden"
 )
 
-// A fact is one method as published.
-type fact struct {
-	Method, Path string
-	Parameters   schematest.Keys
-	Alternatives any  `json:"parameters_allOf"` // sets of parameters, of which ours have all
-	Tokens       bool `json:"allowtoken"`
-	Rest         bool `json:"rest_of_path"`
-	Permissions  *struct {
-		User  string
-		Check []any
-	}
-	Returns struct {
-		Links []struct{ Href string }
-		Items struct {
-			Links []struct{ Href string } // where a few have them
-		}
-	}
-}
-
 // audience is who may use the method at all.
 func (f fact) audience() method.Audience {
 	switch {
@@ -45,7 +24,7 @@ func (f fact) audience() method.Audience {
 		return method.Root
 	case f.Permissions.User == "world":
 		return method.Anybody
-	case !f.Tokens:
+	case !bool(f.Tokens):
 		return method.People
 	}
 	return method.Users
@@ -100,57 +79,43 @@ func (f fact) differ(m *method.Method) (lines []string) {
 	if m.For != f.audience() {
 		say("for audience %d, want %d", m.For, f.audience())
 	}
-	if f.Rest && !strings.HasSuffix(m.At, "...}") {
+	if f.takesRest() && !strings.HasSuffix(m.At, "...}") {
 		say("the last parameter has to take the rest of the path")
 	}
-	below := ""
-	for _, link := range append(f.Returns.Links, f.Returns.Items.Links...) {
-		below = strings.Trim(link.Href, "{}")
-	}
-	if m.Below != below {
+	if below := f.Returns.below(); m.Below != below {
 		say("below are %q, want %q", m.Below, below)
 	}
 	return lines
 }
 
-// Differences returns how methods are not as published, a line each that begins with the
+// differences returns how methods are not as published, a line each that begins with the
 // method and, if it is about one, the parameter. On a machine without the facts the test
 // is skipped.
-func Differences(t testing.TB, methods []method.Method) (lines []string) {
+func differences(t testing.TB, methods []method.Method) (lines []string) {
 	t.Helper()
-	var facts []fact
-	read(t, "api", "methods.json", &facts)
+	facts := readFacts(t)
 	var formats struct {
 		Formats map[string]struct{ Properties schematest.Keys }
 	}
-	read(t, "schema", "formats.json", &formats)
+	read(t, filepath.Join(golden.Dir(t, "schema"), "formats.json"), &formats)
 	for n := range methods {
 		m := &methods[n]
-		i := slices.IndexFunc(facts, func(f fact) bool { return f.Method+" "+f.Path == strings.ReplaceAll(m.At, "...}", "}") })
+		i := slices.IndexFunc(facts, func(f fact) bool { return f.is(m) })
 		if i < 0 {
 			lines = append(lines, m.At+": not a method of Proxmox VE")
 			continue
 		}
-		f := facts[i]
-		lines = append(lines, f.differ(m)...)
-		for _, key := range slices.Sorted(maps.Keys(f.Parameters)) {
-			own, want, at := m.Keys[key], f.Parameters[key], m.At+": "+key
+		lines = append(lines, facts[i].differ(m)...)
+		published := facts[i].keys()
+		for _, key := range slices.Sorted(maps.Keys(published)) {
+			own, want := m.Keys[key], *published[key]
 			if own != nil && own.Format.Keys != nil && want.Format.Keys == nil { // the name of a property string
 				want.Format.Keys = schema.Keys(formats.Formats[want.Format.Name].Properties)
 			}
-			switch {
-			case own == nil:
-				lines = append(lines, at+" is missing")
-			case own.Optional != want.Optional:
-				lines = append(lines, fmt.Sprintf("%s is optional: %v", at, own.Optional))
-			case want.Type == "boolean" && isOn(want.Default) && !isOn(own.Default): // a form would show it as off
-				lines = append(lines, at+" is on by default")
-			default:
-				lines = append(lines, schematest.Differ(at, own, want)...)
-			}
+			lines = append(lines, differInParameter(m.At+": "+key, own, want)...)
 		}
 		for _, key := range slices.Sorted(maps.Keys(m.Keys)) {
-			if f.Parameters[key] == nil && f.Alternatives == nil {
+			if published[key] == nil {
 				lines = append(lines, m.At+": "+key+" is no parameter of Proxmox VE")
 			}
 		}
@@ -158,14 +123,48 @@ func Differences(t testing.TB, methods []method.Method) (lines []string) {
 	return lines
 }
 
+// uncomparedFormats are named formats that we do without. The pattern beside the ID of a VNet or zone says the
+// same, and the line breaks that Proxmox VE refuses in a firewall's comment become spaces here.
+var uncomparedFormats = []string{"pve-sdn-vnet-id", "pve-sdn-zone-id", "pve-fw-comment-spec"}
+
+// differInParameter says how a parameter is not as published. Each value that it lacks gets a line of its own.
+func differInParameter(at string, own *schema.Property, want schema.Property) (lines []string) {
+	switch {
+	case own == nil:
+		return []string{at + " is missing"}
+	case own.Optional != want.Optional:
+		lines = append(lines, fmt.Sprintf("%s is optional: %v", at, own.Optional))
+	case want.Type == "boolean" && isOn(want.Default) && !isOn(own.Default): // a form would show it as off
+		return []string{at + " is on by default"}
+	}
+	if slices.Contains(uncomparedFormats, want.Format.Name) && own.Format.IsZero() {
+		want.Format = schema.Format{}
+	}
+	want.Enum = slices.DeleteFunc(slices.Clone(want.Enum), func(value string) bool {
+		isMissing := own.Enum != nil && !slices.Contains(own.Enum, value)
+		if isMissing {
+			lines = append(lines, at+"="+value+" is missing")
+		}
+		return isMissing
+	})
+	if own.Optional != want.Optional { // the published rule of such a parameter may be for each type
+		return lines
+	}
+	return append(lines, schematest.Differ(at, own, &want)...)
+}
+
 func isOn(value any) bool { return schema.IsTrue(fmt.Sprint(value), false) }
+
+// Narrowed is the reason for a key of a file that accepts more than in Proxmox VE 9.3.
+const Narrowed = "Proxmox VE has narrowed it, while files that were valid stay valid here"
 
 // Check fails for each difference that is not among the known ones, which come with
 // their reason, and for each known one that is none any more. A difference is named by
-// the words that it begins with.
+// the words that it begins with. What is listed as lacking is left to CheckComplete.
 func Check(t *testing.T, methods []method.Method, known map[string]string) {
 	t.Helper()
-	Expect(t, Differences(t, methods), known)
+	lacks := lackingDifferences()
+	Expect(t, slices.DeleteFunc(differences(t, methods), func(line string) bool { return lacks[line] != "" }), known)
 }
 
 // Expect is Check for differences that were found in another way.
@@ -187,16 +186,5 @@ func Expect(t *testing.T, differences []string, known map[string]string) {
 		if !met[name] {
 			t.Errorf("%s: no such difference", name)
 		}
-	}
-}
-
-func read(t testing.TB, suite, name string, into any) {
-	t.Helper()
-	text, err := os.ReadFile(filepath.Join(golden.Dir(t, suite), name))
-	if err != nil {
-		t.Skip(err)
-	}
-	if err := json.Unmarshal(text, into); err != nil {
-		t.Fatalf("%s: %v", name, err)
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/method/returns"
 	"etcpve/cfs/format/schema"
-	"etcpve/cfs/format/schema/schematest"
 )
 
 // A Shape is what a method is published to return, or a part of that.
@@ -20,26 +19,39 @@ type Shape struct {
 	Items      *Shape
 	Properties map[string]*Shape
 	Types      []string `json:"instance-types"` // only things of these types have it
+	OneOf      []Shape  // it differs by type, and some types may lack it
+	Links      []struct{ Href string }
 }
 
-// Published returns all methods of Proxmox VE with their parameters, and the shapes of their
-// answers by Method.At.
+// IsRequired reports whether every answer has the field that s describes.
+func (s *Shape) IsRequired() bool { return !bool(s.Optional) && s.Types == nil && s.OneOf == nil }
+
+// below returns the key by which an answer names what is below its path, or "".
+func (s *Shape) below() string {
+	if s == nil {
+		return ""
+	}
+	if len(s.Links) == 0 {
+		return s.Items.below() // where a few have them
+	}
+	return strings.Trim(s.Links[0].Href, "{}")
+}
+
+// Published returns the methods of Proxmox VE 9.3 with their parameters, and the shapes of their
+// answers by Method.At. It leaves out the methods that are listed as lacking.
 func Published(t testing.TB) (all []method.Method, returns map[string]*Shape) {
 	t.Helper()
-	var facts []struct {
-		Method, Path string
-		Parameters   schematest.Keys
-		Rest         bool `json:"rest_of_path"`
-		Returns      *Shape
-	}
-	read(t, "api", "methods.json", &facts)
 	returns = map[string]*Shape{}
-	for _, f := range facts {
+	lacks := lackingDifferences()
+	for _, f := range readFacts(t) {
 		at := f.Method + " " + f.Path
-		if f.Rest && strings.HasSuffix(at, "}") {
+		if lacks[at+": is missing"] != "" {
+			continue
+		}
+		if f.takesRest() {
 			at = strings.TrimSuffix(at, "}") + "...}"
 		}
-		all, returns[at] = append(all, method.Method{At: at, Keys: schema.Keys(f.Parameters)}), f.Returns
+		all, returns[at] = append(all, method.Method{At: at, Keys: f.keys()}), f.Returns
 	}
 	return all, returns
 }
@@ -65,7 +77,7 @@ func (s *Shape) Differences(at string, value any) (lines []string) {
 				lines = append(lines, at+" "+name+" is null")
 			case there:
 				lines = append(lines, want.Differences(at+" "+name, field)...)
-			case !bool(want.Optional) && want.Types == nil:
+			case want.IsRequired():
 				lines = append(lines, at+" "+name+" is missing")
 			}
 		}
