@@ -22,7 +22,7 @@ func Method(d guests.Domain) method.Method {
 	return method.Method{
 		At: "POST" + pathOf(d.Kind) + "/remote_migrate", Tool: guestkit.Tool(d.Kind) + " remote-migrate <vmid> <target-vmid> <target-endpoint>",
 		Text:   "Migrate a " + guestkit.Noun(d.Kind) + " to another cluster through that cluster's API. Unless delete is set, the source guest stays on this cluster, stopped and locked.",
-		OnNode: true, Needs: method.On("/vms/{vmid}", "VM.Migrate"), Do: d.About(sendAway), Keys: tasks.RemoteMigrateKeys(d.Kind),
+		OnNode: true, Needs: method.On("/vms/{vmid}", "VM.Audit", "VM.Config.Disk", "VM.Migrate"), Do: d.About(sendAway), Keys: tasks.RemoteMigrateKeys(d.Kind),
 	}
 }
 

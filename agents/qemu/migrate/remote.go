@@ -106,7 +106,11 @@ func (Remote) TakeOver(ctx context.Context, j job.Job, run bool) error {
 	if !run {
 		return machine(j).TakeDisks(ctx)
 	}
-	return node.Of(j).Command(ctx, j.VMID, "cont", nil, nil)
+	if err := node.Of(j).Command(ctx, j.VMID, "cont", nil, nil); err != nil {
+		return err
+	}
+	node.Of(j).SyncClock(ctx, j.VMID, j.Log.Printf)
+	return nil
 }
 
 // Trim asks the guest agent to discard unused blocks: a mirror has them all.
