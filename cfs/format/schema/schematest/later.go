@@ -8,7 +8,11 @@ import (
 // The schemas of files and commands were recorded before Proxmox VE 9.2. What it has added since is
 // listed here, and compared with the API of 9.3 by package methodtest.
 var (
-	laterKeys = strings.Fields(`auto-rebalance meta resource-type rtime skip-config-check skip-freeze-fs sync-time-on-resume uid`)
+	laterKeys = strings.Fields(`allow-identity-mismatch allow-new-uid auto-rebalance meta resource-type rtime
+		skip-config-check skip-freeze-fs sync-time-on-resume token-policy uid`)
+
+	// laterParts are new only inside a property string.
+	laterParts = []string{"enforce", "unique"}
 
 	laterValues = strings.Fields(`get-cpustats get-disks get-diskstats get-load import none
 		Cascadelake-Server-v6 Cascadelake-Server-v7 ClearwaterForest-v2 ClearwaterForest-v3 ClearwaterForest-v4

@@ -67,7 +67,8 @@ func Differ(at string, own, want *schema.Property) (lines []string) {
 	}
 	for key := range own.Format.Keys {
 		isDownloadChecksum := key == "checksum" && want.Format.Keys["import-from"] != nil // Proxmox VE imports from no URL
-		if want.Format.Keys != nil && want.Format.Keys[key] == nil && !isDownloadChecksum && !IsLaterKey(key) {
+		isLater := IsLaterKey(key) || slices.Contains(laterParts, key)
+		if want.Format.Keys != nil && want.Format.Keys[key] == nil && !isDownloadChecksum && !isLater {
 			lines = append(lines, at+" "+key+"= is unknown to Proxmox VE")
 		}
 	}
