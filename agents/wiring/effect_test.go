@@ -33,7 +33,7 @@ var readersOfFiles = map[string]string{
 	noeffect.VM:                     "agents/qemu agents/guest agents/rest/console agents/firewall agents/network agents/ha cfs/format/guest",
 	noeffect.Container:              "agents/lxc agents/guest agents/rest/console agents/firewall agents/network cfs/format/guest",
 	noeffect.Node:                   "agents/node agents/guest agents/qemu agents/network",
-	"datacenter.cfg":                "cfs/format/sdn cfs/format/nextid agents",
+	"datacenter.cfg":                "cfs/format/sdn cfs/format/nextid cfs/format/tokenpolicy agents",
 	"storage.cfg":                   "agents/storage plugins/storage agents/backup agents/guest agents/qemu agents/wiring",
 	"jobs.cfg":                      "agents/backup agents/guest/autosnap agents/kit/jobs agents/access agents/storage agents/lxc/dump agents/qemu/dump agents/guest/job",
 	"replication.cfg":               "agents/replication agents/kit/replica",
@@ -49,7 +49,7 @@ var readersOfFiles = map[string]string{
 	"mapping/pci.cfg":               "agents/qemu agents/cluster",
 	"mapping/usb.cfg":               "agents/qemu agents/cluster",
 	"mapping/directory.cfg":         "agents/qemu agents/cluster",
-	"notifications.cfg":             "agents/notify",
+	"notifications.cfg":             "agents/notify cfs/format/matcher",
 	"virtual-guest/cpu-models.conf": "agents/qemu",
 	"priv/acme/plugins.cfg":         "agents/node/acme",
 }
@@ -78,9 +78,10 @@ var readIndirectly = map[string][2]string{
 	`color-map`:            {"agents/web/src/live.ts", `"color-map"`},
 	`consent-text`:         {"agents/web/src/views/login.tsx", `consent`},
 	`link0|address|priority|votes|apiversion|new_node_ip`: {"agents/cluster/methods/membership.go", `"--"+name+"="+value`},
-	`timeframe|cf|ds`: {"agents/statistics/roundrobin/graph.go", `"timeframe"`},
-	`replicate`:       {"agents/replication/drives/drives.go", `"replicate"`},
-	`trash-days`:      {"cfs/format/trash/bin.go", `c.Get("trash-days")`},
+	`timeframe|cf|ds`:   {"agents/statistics/roundrobin/graph.go", `"timeframe"`},
+	`replicate`:         {"agents/replication/drives/drives.go", `"replicate"`},
+	`skip-config-check`: {"agents/guest/move/plan.go", `tasks.SkipConfigCheck`},
+	`trash-days`:        {"cfs/format/trash/bin.go", `c.Get("trash-days")`},
 }
 
 func isReadIndirectly(key string) bool {

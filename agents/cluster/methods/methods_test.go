@@ -14,6 +14,7 @@ import (
 
 func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
 	methodtest.Check(t, Table(Options{}), map[string]string{
+		"GET /: not a method":                        "the published API leaves out its root",
 		"GET /etcpve/guest-ids":                      "a dialog notices that another guest has got the VMID",
 		"GET /etcpve/volume-users":                   "a dialog names the guests that lose a volume",
 		"GET /cluster/resources: type":               "the Ceph cluster is a resource too",

@@ -42,6 +42,10 @@ func TestGoldenMethods(t *testing.T) {
 		"POST /nodes/{node}/qemu: use":                   "a key of our own",
 		"POST /nodes/{node}/qemu/{vmid}/config: use":     "likewise",
 		"PUT /nodes/{node}/qemu/{vmid}/config: use":      "likewise",
+
+		"POST /nodes/{node}/qemu: pci-layout":               "a key of our own",
+		"POST /nodes/{node}/qemu/{vmid}/config: pci-layout": "likewise",
+		"PUT /nodes/{node}/qemu/{vmid}/config: pci-layout":  "likewise",
 	})
 }
 

@@ -231,7 +231,9 @@ func TestCommandsAreThoseOfProxmoxVE(t *testing.T) {
 		"user unlock":          "Proxmox VE has no limit for wrong passwords",
 		"user restore-secrets": "Proxmox VE leaves secrets alone when user.cfg is edited",
 		"realm confirm":        "Proxmox VE goes by names alone",
-		"realm check":          "says what is wrong with a realm",
+		"pool list":            "network is newer than the recorded commands",
+		"pool modify: --network is no option of Proxmox VE": "newer than the recorded commands",
+		"realm check": "says what is wrong with a realm",
 	})
 }
 

@@ -17,6 +17,10 @@ func TestGoldenCommands(t *testing.T) {
 		"create: --use is no option of Proxmox VE": "a key of our own",
 		"set: --use is no option of Proxmox VE":    "likewise",
 		"import: --use is no option of Proxmox VE": "likewise",
+
+		"create: --pci-layout is no option of Proxmox VE": "a key of our own",
+		"set: --pci-layout is no option of Proxmox VE":    "likewise",
+		"import: --pci-layout is no option of Proxmox VE": "likewise",
 	})
 }
 
