@@ -3,11 +3,15 @@ package tpm
 import (
 	"bytes"
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"sync"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/wait"
@@ -18,8 +22,8 @@ import (
 
 // A writer keeps a volume equal to the copy on which swtpm works.
 //
-// It ignores QEMU's locks, so that a backup or a replication run can read the image at any time,
-// as it can a raw state. Other writers on this node use Hold. During a migration two nodes have a
+// It excludes only other writers of the image, so that a backup or a replication run can read that at
+// any time, as it can a raw state. Those that must not fail because of it use Hold. During a migration two nodes have a
 // writer for a shared volume, and each saves only while the guest is on its side.
 type writer struct {
 	socket string
@@ -96,6 +100,13 @@ func (w *writer) readCopy() ([]byte, error) {
 
 func (w *writer) write(ctx context.Context, state []byte) (err error) {
 	v := w.volume
+	if v.Path != "" {
+		lock, err := excludeWriters(v.Path)
+		if err != nil {
+			return err
+		}
+		defer lock.Close()
+	}
 	if v.Path != "" && v.Content == storage.Images { // snapshots change the files of a volume chain
 		if v.Others, err = storage.ImageFiles(storage.Volume{Content: storage.Images, VMID: v.Owner, Format: v.Format}, v.Path); err != nil {
 			return err
@@ -114,4 +125,32 @@ func (w *writer) write(ctx context.Context, state []byte) (err error) {
 	}
 	w.size = max(w.size, len(state))
 	return nil
+}
+
+// The bytes of an image that QEMU's programs lock while they write to it, and while nobody else may.
+const (
+	writingByte   = 101
+	exclusionByte = 201
+)
+
+// excludeWriters keeps QEMU's programs from opening an image for writing, until the returned file is
+// closed. It fails if one has done so already.
+func excludeWriters(path string) (*os.File, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	other := unix.Flock_t{Type: unix.F_WRLCK, Start: writingByte, Len: 1}
+	err = unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_RDLCK, Start: exclusionByte, Len: 1})
+	if err == nil {
+		err = unix.FcntlFlock(f.Fd(), unix.F_OFD_GETLK, &other)
+	}
+	if err == nil && other.Type != unix.F_UNLCK {
+		err = errors.New("another program has it open for writing")
+	}
+	if err != nil {
+		f.Close()
+		return nil, fmt.Errorf("lock %s: %w", path, err)
+	}
+	return f, nil
 }
