@@ -86,7 +86,8 @@ func (p Node) Devices(ctx context.Context, vmid uint32) (map[string]string, erro
 	}
 	devices := map[string]string{}
 	for _, v := range r.Config.Volumes() {
-		if v.Bus != "tpmstate" { // which the TPM has
+		isIdle := v.Bus == "efidisk" && r.Config["bios"] != "ovmf"
+		if !isIdle && v.Bus != "tpmstate" { // which the TPM has
 			devices[v.Key] = v.Volume
 		}
 	}

@@ -2,6 +2,7 @@ package verbs
 
 import (
 	"os/exec"
+	"strings"
 	"testing"
 )
 
@@ -26,4 +27,14 @@ func TestFirmwareDisksOfARunningVMAreMovedOrRefused(t *testing.T) {
 	n.do(Stop, 100)
 	n.do(Move, 100, "disk", "tpmstate0", "storage", "other", "delete", "1")
 	n.do(Start, 100)
+}
+
+func TestARunningVMWithABIOSSnapshotsItsIdleEFIDisk(t *testing.T) {
+	n := newNode(t)
+	n.do(Create, 100, blank("efidisk0", "local:1,format=qcow2")...)
+	n.do(Start, 100)
+	n.do(Snapshot, 100, "snapname", "first")
+	if list := n.image("local:100/vm-100-disk-0.qcow2", "snapshot", "-l"); !strings.Contains(list, "first") {
+		t.Errorf("the EFI disk has the snapshots %q, want 'first'", list)
+	}
 }
