@@ -8,10 +8,20 @@ import (
 	"golang.org/x/sys/unix"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/qemu/machine/cmdline"
+	"etcpve/agents/qemu/prepare/tpm"
 )
+
+// awaitTPM waits for a write that the TPM of a killed QEMU has begun, unless its storage hangs.
+func (p Node) awaitTPM(ctx context.Context, vmid uint32) {
+	ctx, cancel := context.WithTimeout(ctx, endWait)
+	defer cancel()
+	_ = tpm.Hold(ctx, cmdline.TPMSocket(p.RunDir, vmid), func() error { return nil }) // the image's own lock still protects it
+}
 
 // end ends the QEMU of a VM, and keeps the dirty bitmaps of one that is replicated.
 func (p Node) end(ctx context.Context, vmid uint32, process host.Process, say func(format string, args ...any)) error {
+	defer p.awaitTPM(ctx, vmid)
 	if !p.Bitmaps.For(vmid).IsReplicated() {
 		return endProcess(ctx, process, say)
 	}

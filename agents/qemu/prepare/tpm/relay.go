@@ -72,9 +72,11 @@ func runRelay(ctx context.Context, socket string) error {
 	r := &relay{writer: writer{socket: socket, volume: settings.Volume}}
 	r.hasNewState.Store(!settings.Arrives)
 	r.isIdle.Store(true)
-	ctx, r.end = context.WithCancel(ctx)
-	r.forward(ctx, qemu, emulator, r.onControlRequest)
-	r.forward(ctx, emulator, qemu, r.onControlAnswer)
+	// Only the control channel ends the relay: swtpm closes the data channel while QEMU still has to wait for the last write.
+	ctx, end := context.WithCancel(ctx)
+	defer end()
+	r.running.Go(func() { forward(ctx, qemu, emulator, r.onControlRequest); end() })
+	r.running.Go(func() { forward(ctx, emulator, qemu, r.onControlAnswer); end() })
 	r.running.Wait()
 	return nil
 }
@@ -96,7 +98,6 @@ func acceptOne(ctx context.Context, socket string) (*net.UnixConn, error) {
 type relay struct {
 	writer
 	running sync.WaitGroup
-	end     context.CancelFunc
 
 	command     atomic.Uint32 // the latest on the control channel
 	isIdle      atomic.Bool   // it was answered, so the next bytes from QEMU begin a request
@@ -109,26 +110,23 @@ type message struct {
 	file *os.File // passed along with it; may be nil
 }
 
-// forward copies messages, after inspect has seen or changed each. Any failure ends the relay.
-func (r *relay) forward(ctx context.Context, from, to *net.UnixConn, inspect func(context.Context, *message) error) {
+// forward copies messages, after inspect has seen or changed each, until ctx ends or a step fails.
+func forward(ctx context.Context, from, to *net.UnixConn, inspect func(context.Context, *message) error) {
 	context.AfterFunc(ctx, func() { from.Close() })
-	r.running.Go(func() {
-		defer r.end()
-		buffer := make([]byte, 64<<10)
-		for {
-			m, err := receive(from, buffer)
-			if err != nil {
-				return
-			}
-			if err := inspect(ctx, &m); err != nil {
-				fmt.Fprintln(os.Stderr, "TPM relay:", err)
-				return
-			}
-			if send(to, m) != nil {
-				return
-			}
+	buffer := make([]byte, 64<<10)
+	for {
+		m, err := receive(from, buffer)
+		if err != nil {
+			return
 		}
-	})
+		if err := inspect(ctx, &m); err != nil {
+			fmt.Fprintln(os.Stderr, "TPM relay:", err)
+			return
+		}
+		if send(to, m) != nil {
+			return
+		}
+	}
 }
 
 func (r *relay) onControlRequest(ctx context.Context, m *message) error {
@@ -167,6 +165,8 @@ func (r *relay) onControlAnswer(ctx context.Context, m *message) error {
 	return nil
 }
 
+func (r *relay) onGuestAnswer(ctx context.Context, _ *message) error { return r.saveUntilDone(ctx) }
+
 // interpose replaces the data channel in a message by one that leads through the relay.
 func (r *relay) interpose(ctx context.Context, m *message) error {
 	pair, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
@@ -179,8 +179,8 @@ func (r *relay) interpose(ctx context.Context, m *message) error {
 		return err
 	}
 	m.file = os.NewFile(uintptr(pair[1]), "data channel")
-	r.forward(ctx, guest, emulator, func(context.Context, *message) error { return nil })
-	r.forward(ctx, emulator, guest, func(ctx context.Context, _ *message) error { return r.saveUntilDone(ctx) })
+	r.running.Go(func() { forward(ctx, guest, emulator, func(context.Context, *message) error { return nil }) })
+	r.running.Go(func() { forward(ctx, emulator, guest, r.onGuestAnswer) })
 	return nil
 }
 
