@@ -270,6 +270,7 @@ func (c *Cluster) take(ctx context.Context, own corosync.Node) error {
 	working.Go(func() { c.recall(ctx, peers) })
 	working.Go(func() { c.accuse(ctx, peers) })
 	working.Go(func() { c.sortKept(ctx) })
+	working.Go(func() { c.completeSkeleton(ctx) })
 	working.Go(func() { c.followGossipKey(ctx, gossip, s.secret) })
 	working.Go(func() { gossip.KeepJoined(ctx, time.Second, c.others) })
 	err = c.follow(ctx, s, failed)

@@ -147,6 +147,11 @@ func changeID(cc *raftpb.ConfChangeV2) uint64 {
 	return binary.LittleEndian.Uint64(cc.GetContext())
 }
 
+// FirstSnapshot returns the state with which several nodes begin one group, at an index of its first term.
+func FirstSnapshot(index uint64, voters []uint64, tree []byte) command.Snapshot {
+	return command.Snapshot{Index: index, Term: 1, Members: encodeMembers(&raftpb.ConfState{Voters: voters}), Tree: tree}
+}
+
 func encodeMembers(cs *raftpb.ConfState) []byte {
 	b, err := proto.Marshal(cs)
 	if err != nil {

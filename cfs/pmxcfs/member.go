@@ -70,6 +70,23 @@ func (d *daemon) beginAnew() error {
 	return errors.Join(setAside(d.o.database, time.Now()), place.Begun())
 }
 
+// convert begins the log of a database that a member of a Proxmox VE cluster has written.
+func (d *daemon) convert() error {
+	if d.db.Recovered().Base > 0 || d.o.local || d.o.witness {
+		return nil
+	}
+	first, isConverted, err := cluster.Convert(d.home(), d.tree, d.o.node, time.Now())
+	if err != nil {
+		return err
+	}
+	if !isConverted {
+		return nil
+	}
+	d.log.Info("taking over a cluster of Proxmox VE; it is read-only until a majority of its nodes has been converted", "node", d.o.node)
+	_, err = d.db.Install(first)
+	return err
+}
+
 // identity returns this node's number and whether it is in a cluster.
 func (d *daemon) identity(ctx context.Context) (id uint32, member bool, err error) {
 	if d.o.local {
