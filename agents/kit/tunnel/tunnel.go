@@ -56,8 +56,14 @@ func (n Node) config(peer string) (*tls.Config, error) {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{own},
 		RootCAs: pool, ServerName: peer,
-		ClientCAs: pool, ClientAuth: tls.RequireAndVerifyClientCert,
-		VerifyConnection: func(s tls.ConnectionState) error { return n.expect(peer, s) },
+		ClientAuth: tls.RequireAnyClientCert,
+		VerifyConnection: func(s tls.ConnectionState) error {
+			// Proxmox VE has issued the certificates of converted nodes for servers only.
+			if _, err := s.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: pool, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
+				return err
+			}
+			return n.expect(peer, s)
+		},
 	}, nil
 }
 
