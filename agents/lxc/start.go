@@ -148,8 +148,8 @@ func (a *Agent) describe(ctx context.Context, vmid uint32, d Desired) (o hold.Or
 		Debug: d.Main.Bool(layout.LXC, "debug"), HasMounts: settings.HasMounts(d.Main),
 		Owner: hold.Owner{UID: int(guest.HostID(maps, "u")), GID: int(guest.HostID(maps, "g"))},
 	}
-	if !d.Main.Has("rootfs") {
-		return o, out, errors.New("rootfs: the container has no root volume")
+	if err := checkRoot(d.Main); err != nil {
+		return o, out, err
 	}
 	if o.Root, o.Mounts, err = a.mounts(ctx, d.Main, maps); err != nil {
 		return o, out, err
@@ -192,6 +192,13 @@ func (a *Agent) describe(ctx context.Context, vmid uint32, d Desired) (o hold.Or
 	out, err = settings.Build(c, node)
 	out.Warnings = append(out.Warnings, warnings...)
 	return o, out, err
+}
+
+func checkRoot(s *guest.Section) error {
+	if !s.Has("rootfs") {
+		return errors.New("rootfs: the container has no root volume")
+	}
+	return nil
 }
 
 // setupOf returns what the files of a container's distribution are to say, and the mount points that have such files.

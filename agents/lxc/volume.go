@@ -33,14 +33,23 @@ func (a *Agent) volumes(vmid uint32) (all []string) {
 // smallestImage is less than any file system takes, in bytes.
 const smallestImage = 4096
 
+// checkStorage refuses a volume whose storage cannot be used on this node, or is not for containers.
+func (a *Agent) checkStorage(v guest.Volume) error {
+	at, err := a.Storages.Locate(v.Volume)
+	if err != nil {
+		return err
+	}
+	if at.Volume.Content == storage.Rootdir {
+		return nil
+	}
+	return at.Config.Keeps(storage.Rootdir)
+}
+
 // mount finds what is behind a volume, a path or a device of a container.
 func (a *Agent) mount(ctx context.Context, v guest.Volume, maps []guest.IDMap) (m hold.Mount, err error) {
 	m = hold.Mount{Key: v.Key, Source: v.Volume, Target: v.Options["mp"], IsPath: filepath.IsAbs(v.Volume)}
 	if !m.IsPath {
-		at, err := a.Storages.Locate(v.Volume)
-		if err == nil && at.Volume.Content != storage.Rootdir {
-			err = at.Config.Keeps(storage.Rootdir)
-		}
+		err := a.checkStorage(v)
 		if err == nil {
 			m.Source, err = a.Storages.ActivePath(ctx, v.Volume, "")
 		}

@@ -119,20 +119,26 @@ func (a *Agent) build(ctx context.Context, vmid uint32, d Desired, from state.Re
 	if reason, isFallback := record.FallbackReason(accel); err == nil && isFallback && from.Waits() && strings.HasPrefix(from.CPU, "host") {
 		err = fmt.Errorf("the VM's state has the CPU model 'host', which needs KVM, but %s", reason)
 	}
-	if err == nil {
-		err = from.CheckQEMU(facts.QEMU, a.Node)
-	}
 	if err != nil {
 		return command, "", err
+	}
+	command, err = a.buildOn(ctx, vmid, d, from, devices, facts)
+	return command, accel, err
+}
+
+// buildOn is build for a node with the given facts.
+func (a *Agent) buildOn(ctx context.Context, vmid uint32, d Desired, from state.Resumption, devices map[string]cmdline.PCIAssignment, facts cmdline.Host) (command cmdline.Command, err error) {
+	if err := from.CheckQEMU(facts.QEMU, a.Node); err != nil {
+		return command, err
 	}
 	g, err := a.laidOut(ctx, vmid, from.On(d.Config))
 	if err != nil {
-		return command, "", err
+		return command, err
 	}
 	g.PCI, g.Resumes = devices, from.Waits()
 	command, err = cmdline.Build(g, facts)
 	command.Args = from.Arguments(command.Args)
-	return command, accel, err
+	return command, err
 }
 
 // failStart ends a QEMU that came up but cannot be what it should be.

@@ -104,12 +104,17 @@ type Agent struct {
 	wg     sync.WaitGroup          // of event readers
 }
 
-// New prepares an agent.
-func New(o Options) (*Agent, error) {
+func (o Options) withDefaults() Options {
 	defaultTo(&o.RunDir, defaultRun)
 	defaultTo(&o.Locks, "/var/lock/qemu-server")
 	defaultTo(&o.Binary, "qemu-system-x86_64")
 	defaultTo(&o.Slice, cgroup.Slice)
+	return o
+}
+
+// New prepares an agent.
+func New(o Options) (*Agent, error) {
+	o = o.withDefaults()
 	if o.BootID == "" {
 		id, err := host.Proc.BootID()
 		if err != nil {

@@ -39,6 +39,7 @@ import (
 	"etcpve/agents/tools/qm"
 	"etcpve/agents/tools/vzdump"
 	"etcpve/cfs/cli"
+	"etcpve/cfs/format/startcheck"
 )
 
 // tools are the command line tools, each made for the place it works at.
@@ -142,6 +143,8 @@ func runCommand(ctx context.Context, p env, name string, args []string) int {
 	switch name {
 	case networkBootCommand, networkGuardCommand:
 		return runNetworkCommand(ctx, p, name)
+	case startcheck.Command:
+		return checkStarts(ctx, args)
 	case "guests":
 		return guests(ctx, p, args)
 	case haSwitchCommand:

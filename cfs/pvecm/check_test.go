@@ -5,11 +5,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
 
 	"etcpve/cfs/format/corosync"
+	"etcpve/fixtures/programs"
 )
 
 func writeTree(t *testing.T, files map[string]string) string {
@@ -24,98 +26,152 @@ func writeTree(t *testing.T, files map[string]string) string {
 	return dir
 }
 
+// runCheck runs the built program, because the check needs pveagent beside it.
+func runCheck(t *testing.T, args ...string) (out string, code int) {
+	t.Helper()
+	dir := t.TempDir()
+	programs.Install(t, dir, "pmxcfs", "pveagent")
+	cmd := exec.Command(filepath.Join(dir, "pmxcfs"), append([]string{"check"}, args...)...)
+	cmd.Args[0] = "pvecm"
+	text, err := cmd.CombinedOutput()
+	if cmd.ProcessState == nil {
+		t.Fatal(err)
+	}
+	return string(text), cmd.ProcessState.ExitCode()
+}
+
 func TestCheckListsDifferences(t *testing.T) {
 	dir := writeTree(t, map[string]string{
 		".members":                     "not a file of the configuration",
 		"datacenter.cfg":               "migration: insecure\n",
-		"storage.cfg":                  "dir: local\n\tpath /var/lib/vz\n\ndrbd: linstor\n\tcontroller a\n\nesxi: old\n\tserver s\n\tusername u\n",
+		"storage.cfg":                  "dir: local\n\tpath /var/lib/vz\n\tcontent images,rootdir\n\ndrbd: linstor\n\tcontroller a\n\nesxi: old\n\tserver s\n\tusername u\n",
 		"sdn/route-maps.cfg":           "route-map-entry: a_1\n",
 		"firewall/100.fw":              "[OPTIONS]\nenable: 1\n",
-		"nodes/a/qemu-server/100.conf": "machine: pc-q35-10.1+pve1\nlater: 1\n\n[s1]\nvmstate: local:100/vm-100-state-s1.raw\n",
+		"nodes/a/qemu-server/100.conf": "machine: pc-q35-10.1+pve1\nlater: 1\n\n[s1]\nrunningmachine: pc-q35-10.1+pve1\nvmstate: local:100/vm-100-state-s1.raw\n",
 		"nodes/a/qemu-server/101.conf": "bios: ovmf\nefidisk0: local:101/vm-101-disk-0.raw,pre-enrolled-keys=1\nscsi0: gone:vm-101-disk-1\n",
 		"nodes/a/qemu-server/102.conf": "machine: pc-i440fx-9.2\nmemory: much\n",
+		"nodes/b/qemu-server/103.conf": "name: plain\nhostpci0: 0000:77:00\nnet0: virtio,bridge=vmbr9,mtu=9000\nscsi0: local:103/vm-103-disk-0.qcow2\nscsi1: /dev/disk/by-id/other\n",
+		"nodes/b/qemu-server/104.conf": "scsi0: local:104/base-104-disk-0.raw\ntemplate: 1\n",
+		"nodes/b/qemu-server/105.conf": "lock: backup\n",
+		"nodes/b/lxc/200.conf":         "hostname: web\nmp0: /srv/elsewhere,mp=/srv\nrootfs: local:200/vm-200-disk-0.raw\n",
+		"nodes/b/lxc/201.conf":         "mp0: linstor:vm-201-disk-0,mp=/srv\n",
 	})
-	out, code := pvecm(t, "", "check", dir)
-	lines, want := strings.Split(strings.TrimSpace(out), "\n"), [][2]string{
+	out, code := runCheck(t, dir, "--qemu", "10.0")
+	lines, want := strings.Split(strings.TrimSpace(out), "\n"), [][]string{
+		{"VM 100 on a: starts with a difference: ", "10.1 is newer than QEMU 10.0", "after a rollback to 's1': vmstate", "later"},
+		{"VM 101 on a: does not start: scsi0: storage 'gone' does not exist; correct storage.cfg", "Secure Boot"},
+		{"VM 102 on a: ", "memory: "},
+		{"VM 103 (plain) on b: starts unchanged"},
+		{"VM 104 on b: a clone of this template starts unchanged"},
+		{"VM 105 on b: does not start: lock: ", "backup"},
+		{"CT 200 (web) on b: starts unchanged"},
+		{"CT 201 on b: does not start: ", "rootfs: the container has no root volume", "mp0: storage 'linstor'"},
 		{"datacenter.cfg: ", "firewall-rule-pos: ignore"},
 		{"datacenter.cfg:1", "has no effect"},
-		{"nodes/a/qemu-server/100.conf: machine", "10.1 is newer than QEMU 10.0"},
-		{"nodes/a/qemu-server/100.conf: vmstate", "snapshot 's1'"},
-		{"nodes/a/qemu-server/100.conf:2", "later"},
-		{"nodes/a/qemu-server/101.conf: efidisk0", "Secure Boot"},
-		{"nodes/a/qemu-server/101.conf: efidisk0", "converted"},
-		{"nodes/a/qemu-server/101.conf:3", "'gone' does not exist"},
-		{"nodes/a/qemu-server/102.conf:2", "cannot be saved"},
 		{"sdn/route-maps.cfg", "not supported"},
-		{"storage.cfg:4", "drbd"},
-		{"storage.cfg:7", "esxi cannot be used"},
+		{"storage.cfg:5", "drbd"},
+		{"storage.cfg:8", "esxi cannot be used"},
 		{"see etcpve-switch(7)", ""},
 	}
 	if code != exitDifferences || len(lines) != len(want) {
 		t.Fatalf("got exit code %d and %d lines, want %d and %d:\n%s", code, len(lines), exitDifferences, len(want), out)
 	}
 	for i, w := range want {
-		if !strings.HasPrefix(lines[i], w[0]) || !strings.Contains(lines[i], w[1]) {
+		if !strings.HasPrefix(lines[i], w[0]) || slices.ContainsFunc(w, func(text string) bool { return !strings.Contains(lines[i], text) }) {
 			t.Errorf("got %q, want %q", lines[i], w)
 		}
 	}
 }
 
-// TestCheckKnowsTheKeysOfProxmoxVE92 has each key, type and CPU model that the API of 9.2 has beyond the
+// TestCheckKnowsTheKeysOfProxmoxVE92 has each key and type that the API of 9.2 has beyond the
 // recorded one. It is either supported, or listed.
 func TestCheckKnowsTheKeysOfProxmoxVE92(t *testing.T) {
 	dir := writeTree(t, map[string]string{
-		"nodes/a/qemu-server/100.conf":  "cpu: DiamondRapids,flags=+aes\n",
-		"nodes/a/qemu-server/101.conf":  "cpu: EPYC-Genoa\n",
-		"virtual-guest/cpu-models.conf": "cpu-model: own\n\treported-model EPYC-Turin\n",
-		"ha/resources.cfg":              "vm: 100\n\tauto-rebalance 0\n",
-		"ha/rules.cfg":                  "node-affinity: avoid\n\tresources vm:100\n\tnodes a\n\taffinity negative\n",
-		"priv/acme/plugins.cfg":         "dns: own\n\tapi hetznercloud\n",
-		"sdn/zones.cfg":                 "evpn: zone\n\tcontroller one\n\tvrf-vxlan 1\n\tsecondary-controllers two\n",
+		"nodes/a/qemu-server/100.conf": "",
+		"ha/resources.cfg":             "vm: 100\n\tauto-rebalance 0\n",
+		"ha/rules.cfg":                 "node-affinity: avoid\n\tresources vm:100\n\tnodes a\n\taffinity negative\n",
+		"priv/acme/plugins.cfg":        "dns: own\n\tapi hetznercloud\n",
+		"sdn/zones.cfg":                "evpn: zone\n\tcontroller one\n\tvrf-vxlan 1\n\tsecondary-controllers two\n",
 		"sdn/controllers.cfg": "evpn: one\n\tasn 65000\n\tpeers 192.0.2.1\n\tbgp-mode external\n\tnodes a\n\tpeer-group-name own\n" +
 			"\troute-map-in in\n\troute-map-out out\n",
 		"sdn/fabrics.cfg": "ospf_fabric: ospf\n\tarea 0\n\tip_prefix 192.0.2.0/24\n\tredistribute source=static\n\troute_filter own\n\n" +
 			"ospf_node: ospf_a\n\tip 192.0.2.1\n\tinterfaces name=eth1,network_type=broadcast\n\nwireguard_fabric: wg\n\nbgp_fabric: bgp\n",
 		"sdn/route-maps.cfg": "route-map-entry: in_1\n", "sdn/prefix-lists.cfg": "prefix-list: own\n", "priv/wg-keys.cfg": "wg_a key\n",
 	})
-	out, _ := pvecm(t, "", "check", dir)
-	for listed := range strings.FieldsSeq(`DiamondRapids EPYC-Turin secondary-controllers bgp-mode nodes: peer-group-name route-map-in route-map-out
+	out, _ := runCheck(t, dir)
+	for listed := range strings.FieldsSeq(`secondary-controllers bgp-mode nodes: peer-group-name route-map-in route-map-out
 		redistribute route_filter network_type wireguard_fabric bgp_fabric route-maps.cfg prefix-lists.cfg wg-keys.cfg`) {
 		if !strings.Contains(out, listed) {
 			t.Errorf("%s is not listed:\n%s", listed, out)
 		}
 	}
-	for _, supported := range []string{"101.conf", "ha/", "priv/acme"} {
+	for _, supported := range []string{"ha/", "priv/acme"} {
 		if strings.Contains(out, supported) {
 			t.Errorf("%s is listed, but it is supported:\n%s", supported, out)
 		}
 	}
-	if out, _ := pvecm(t, "", "check", dir, "--qemu", "10.1"); strings.Contains(out, "EPYC-Turin") || !strings.Contains(out, "DiamondRapids") {
-		t.Errorf("with QEMU 10.1: want only the model DiamondRapids listed:\n%s", out)
+}
+
+// TestCheckAgreesWithQEMU compares the verdicts with what the installed QEMU does when it is given the same CPU model or device.
+func TestCheckAgreesWithQEMU(t *testing.T) {
+	for config, arguments := range map[string]string{
+		"cpu: DiamondRapids,flags=+aes\n":              "-cpu DiamondRapids",
+		"cpu: EPYC-Genoa\n":                            "-cpu EPYC-Genoa",
+		"cpu: Haswell\n":                               "-cpu Haswell",
+		"cpu: custom-own\n":                            "-cpu EPYC-Turin",
+		"args: -cpu Haswell\ncpu: DiamondRapids\n":     "-cpu DiamondRapids -cpu Haswell",
+		"args: -device no-such-card\n":                 "-device no-such-card",
+		"args: -device qemu-xhci\n":                    "-device qemu-xhci",
+		"cpu: Haswell\n\n[s1]\ncpu: DiamondRapids\n":   "-cpu DiamondRapids",
+		"cpu: Haswell\n\n[PENDING]\ncpu: EPYC-Turin\n": "-cpu EPYC-Turin",
+	} {
+		qemu := exec.Command("qemu-system-x86_64", strings.Fields("-nodefaults -display none -S -monitor stdio "+arguments)...)
+		qemu.Stdin = strings.NewReader("quit\n")
+		said, err := qemu.CombinedOutput()
+		if qemu.ProcessState == nil {
+			t.Skip(err)
+		}
+		out, code := runCheck(t, writeTree(t, map[string]string{
+			"nodes/a/qemu-server/100.conf": config, "virtual-guest/cpu-models.conf": "cpu-model: own\n\treported-model EPYC-Turin\n",
+		}))
+		if strings.Contains(out, " lacks the ") != (err != nil) || (code == 0) != (err == nil) {
+			t.Errorf("%q: got exit code %d and %q, but QEMU says %v: %s", config, code, out, err, said)
+		}
 	}
 }
 
 func TestCheckFindsImpliedAndLaterHardware(t *testing.T) {
 	for config, want := range map[string]string{
-		"ostype: win11\nmachine: q35\nmeta: creation-qemu=11.0.0\n":        "machine: version 11.0 is newer",
+		"ostype: win11\nmachine: q35\nmeta: creation-qemu=11.0.0\n":        "machine: machine version 11.0 is newer",
 		"ostype: win11\nmachine: pc-q35-9.2\nmeta: creation-qemu=11.0.0\n": "",
 		"ostype: l26\nmachine: q35\nmeta: creation-qemu=11.0.0\n":          "",
-		"machine: q35\n\n[PENDING]\nmachine: pc-q35-11.0\n":                "with the pending changes: version 11.0 is newer",
-		"machine: q35\n\n[s1]\ncpu: DiamondRapids\n":                       "after a rollback to 's1': QEMU 10.0 lacks",
+		"machine: q35\n\n[PENDING]\nmachine: pc-q35-11.0\n":                "machine: machine version 11.0 is newer",
+		"machine: q35\n\n[s1]\nmachine: pc-q35-11.0\n":                     "after a rollback to 's1': machine: machine version 11.0",
 	} {
-		out, code := pvecm(t, "", "check", writeTree(t, map[string]string{"nodes/a/qemu-server/100.conf": config}))
+		out, code := runCheck(t, writeTree(t, map[string]string{"nodes/a/qemu-server/100.conf": config}), "--qemu", "10.0")
 		if !strings.Contains(out, want) || (code == 0) != (want == "") {
 			t.Errorf("%q: got exit code %d and %q, want %q", config, code, out, want)
 		}
 	}
 }
 
+func TestCheckNamesATPMThatIsNewerThanTheLibrary(t *testing.T) {
+	old, _ := filepath.Glob("/usr/lib/*/libtpms.so.0.9.*") // the pattern is valid
+	for ctime, isRefused := range map[string]bool{"1790000000": false, "1796000000": len(old) > 0} {
+		config := "meta: ctime=" + ctime + "\ntpmstate0: local:100/vm-100-disk-0.qcow2,version=v2.0\n"
+		out, _ := runCheck(t, writeTree(t, map[string]string{"nodes/a/qemu-server/100.conf": config}))
+		if strings.Contains(out, "does not start: tpmstate0: ") != isRefused || strings.Contains(out, "starts unchanged") == isRefused {
+			t.Errorf("created at %s: got %q, want refused: %t", ctime, out, isRefused)
+		}
+	}
+}
+
 func TestCheckPassesAnOrdinaryTreeAndRefusesAnotherDirectory(t *testing.T) {
 	dir := writeTree(t, map[string]string{"nodes/a/qemu-server/100.conf": "machine: q35\nscsi0: local:100/vm-100-disk-0.raw\n"})
-	if out, code := pvecm(t, "", "check", dir); code != 0 {
+	if out, code := runCheck(t, dir); code != 0 {
 		t.Errorf("exit code %d: %s", code, out)
 	}
-	if out, code := pvecm(t, "", "check", filepath.Dir(dir)); code != 255 || !strings.Contains(out, "is not a copy of /etc/pve") {
+	if out, code := runCheck(t, filepath.Dir(dir)); code != 255 || !strings.Contains(out, "is not a copy of /etc/pve") {
 		t.Errorf("exit code %d: %s", code, out)
 	}
 }
@@ -126,7 +182,7 @@ func TestCheckReadsADatabaseOfProxmoxVEWithoutChangingIt(t *testing.T) {
 		t.Skipf("golden data not on this machine: %v", err)
 	}
 	dir := writeTree(t, map[string]string{"config.db": string(original)})
-	out, code := pvecm(t, "", "check", filepath.Join(dir, "config.db"))
+	out, code := runCheck(t, filepath.Join(dir, "config.db"))
 	if code != exitDifferences || !strings.Contains(out, "firewall-rule-pos") {
 		t.Errorf("exit code %d: %s", code, out)
 	}
@@ -149,7 +205,7 @@ func TestCheckReadsANodesOwnFilesAndCertificates(t *testing.T) {
 		t.Fatalf("openssl: %v: %s", err, out)
 	}
 	root := writeTree(t, map[string]string{"etc/default/pveproxy": "DENY_FROM=all\n", "etc/default/pve-ha-manager": "WATCHDOG_MODULE=ipmi_watchdog\n"})
-	out, _ := pvecm(t, "", "check", dir, "--root", root, "--node", "a")
+	out, _ := runCheck(t, dir, "--root", root, "--node", "a")
 	for text, want := range map[string]bool{
 		"node b (192.0.2.2) cannot forward": true, "node a (": false, "/etc/default/pve-ha-manager": true, "ACME plugin 'own'": true,
 		"nodes/a/pveproxy-ssl.pem: the certificate is not served": true, "nodes/b/pveproxy-ssl.pem": false,
@@ -162,7 +218,7 @@ func TestCheckReadsANodesOwnFilesAndCertificates(t *testing.T) {
 	for key, want := range map[string]bool{"nodes/b/pveproxy-ssl.key": false, "nodes/b/pve-ssl.key": true, "absent": true} {
 		content, _ := os.ReadFile(filepath.Join(dir, key))
 		root := writeTree(t, map[string]string{"etc/default/pveproxy": "TLS_KEY_FILE=/etc/api.key", "etc/api.key": string(content)})
-		out, _ := pvecm(t, "", "check", dir, "--root", root, "--node", "a")
+		out, _ := runCheck(t, dir, "--root", root, "--node", "a")
 		if strings.Contains(out, "nodes/a/pveproxy-ssl.pem") != want || strings.Contains(out, "TLS_KEY_FILE") != want {
 			t.Errorf("TLS_KEY_FILE %s is listed: want %t:\n%s", key, want, out)
 		}

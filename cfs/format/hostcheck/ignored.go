@@ -8,12 +8,15 @@ import (
 	"etcpve/cfs/format/text"
 )
 
+// bootPartitions keeps its effect on a node that still has bootTool.
+const bootPartitions, bootTool = "etc/kernel/proxmox-boot-uuids", "usr/sbin/proxmox-boot-tool"
+
 // ignoredFiles are those outside /etc/pve that Proxmox VE obeys and etcpve does not. etcpve-switch(7) lists them.
 var ignoredFiles = []struct{ pattern, advice string }{
 	{"etc/default/pve-ha-manager", "load the module of WATCHDOG_MODULE at boot yourself; see etcpve-ha(7)"},
 	{"etc/default/pvedaemon", "one process serves all requests concurrently"},
 	{"etc/default/spiceproxy", "one process serves all SPICE clients concurrently"},
-	{"etc/kernel/proxmox-boot-uuids", "without proxmox-boot-tool, new kernels are not copied to these boot partitions"},
+	{bootPartitions, "keep the package proxmox-kernel-helper, whose proxmox-boot-tool copies new kernels to these boot partitions"},
 	{"etc/systemd/system/pvedaemon.service.d/*.conf", "the API runs in pveagent.service"},
 	{"etc/systemd/system/pveproxy.service.d/*.conf", "port 8006 belongs to pveagent-proxy.service"},
 	{"etc/systemd/system/spiceproxy.service.d/*.conf", "port 3128 belongs to pveagent-proxy.service"},
@@ -28,6 +31,9 @@ func findIgnored(root fs.FS) (warnings []text.Error) {
 		return line != "" && line[0] != '#'
 	}
 	for _, file := range ignoredFiles {
+		if _, err := fs.Stat(root, bootTool); err == nil && file.pattern == bootPartitions {
+			continue
+		}
 		paths, _ := fs.Glob(root, file.pattern) // the patterns are valid
 		for _, path := range paths {
 			if content, err := fs.ReadFile(root, path); err != nil || slices.ContainsFunc(text.Lines(string(content)), isSetting) {

@@ -1,7 +1,7 @@
 // Package differences lists what in a configuration tree of Proxmox VE would not work the same here.
 //
 // It only reads. Syntax, unknown keys, options without effect and references are judged by the same
-// rules as a save; this package adds what no single save can show.
+// rules as a save; this package adds what no single save can show. Whether a guest starts is for pveagent to say.
 package differences
 
 import (
@@ -30,12 +30,8 @@ import (
 // A Host is the node whose files outside /etc/pve are checked.
 type Host struct{ Node, Root string }
 
-// List returns the differences, sorted by file and line. qemu is the version of QEMU that will run the VMs, such as 10.0.
-func List(tree fs.FS, qemu string, host Host) ([]text.Error, error) {
-	files, err := readFiles(tree)
-	if err != nil {
-		return nil, err
-	}
+// List returns the differences in the files of a tree, sorted by file and line.
+func List(files map[string][]byte, host Host) ([]text.Error, error) {
 	empty := view.New(fstest.MapFS{})
 	references, err := refs.Check(empty, empty.With(files))
 	if err != nil {
@@ -48,7 +44,7 @@ func List(tree fs.FS, qemu string, host Host) ([]text.Error, error) {
 			e.Message += "; the file cannot be saved until this is corrected"
 			all = append(all, e)
 		}
-		all = slices.Concat(all, warnings, ofFile(path, string(content), qemu))
+		all = slices.Concat(all, warnings, ofFile(path, string(content)))
 	}
 	slices.SortFunc(all, func(a, b text.Error) int {
 		return cmp.Or(strings.Compare(a.File, b.File), a.Line-b.Line, strings.Compare(a.Error(), b.Error()))
@@ -74,8 +70,8 @@ func ofNodes(files map[string][]byte, host Host) []text.Error {
 	return append(all, ineffective...)
 }
 
-// readFiles returns the stored files, without links and without the views whose names begin with a dot.
-func readFiles(tree fs.FS) (map[string][]byte, error) {
+// ReadFiles returns the stored files, without links and without the views whose names begin with a dot.
+func ReadFiles(tree fs.FS) (map[string][]byte, error) {
 	files := map[string][]byte{}
 	err := fs.WalkDir(tree, ".", func(path string, e fs.DirEntry, err error) error {
 		isView := path != "." && strings.HasPrefix(path, ".")
@@ -96,15 +92,17 @@ func readFiles(tree fs.FS) (map[string][]byte, error) {
 
 // fileNotes are the differences that every non-empty file at a path brings.
 var fileNotes = map[string]string{
-	"sdn/route-maps.cfg":   "route maps are not supported, so their routes are not filtered",
-	"sdn/prefix-lists.cfg": "prefix lists are not supported, so their routes are not filtered",
-	"priv/wg-keys.cfg":     "WireGuard fabrics are not supported",
-	cephconf.Path:          "compare the output of 'ceph versions' with the releases in etcpve-ceph(7); the nodes need Ceph packages that are at least as new as the running daemons",
+	"sdn/route-maps.cfg":       "route maps are not supported, so their routes are not filtered",
+	"sdn/prefix-lists.cfg":     "prefix lists are not supported, so their routes are not filtered",
+	"multipath.cfg":            "this file has no effect; set multipath up on each node in /etc/multipath.conf",
+	"multipath-overrides.conf": "this file has no effect; copy it to /etc/multipath/conf.d on each node",
+	"priv/wg-keys.cfg":         "WireGuard fabrics are not supported",
+	cephconf.Path:              "compare the output of 'ceph versions' with the releases in etcpve-ceph(7); the nodes need Ceph packages that are at least as new as the running daemons",
 }
 
-func ofFile(path, content, qemu string) []text.Error {
+func ofFile(path, content string) []text.Error {
 	if g, isGuest := layout.GuestOf(path); isGuest {
-		return ofGuest(g, content, qemu)
+		return ofGuest(g, content)
 	}
 	switch {
 	case strings.TrimSpace(content) == "":
@@ -112,8 +110,6 @@ func ofFile(path, content, qemu string) []text.Error {
 		return []text.Error{{File: path, Message: fileNotes[path]}}
 	case path == corosync.File:
 		return ofCluster(content)
-	case path == customModelsFile:
-		return ofCustomModels(content, qemu)
 	case path == "storage.cfg":
 		return ofStorages(path, content)
 	}

@@ -39,6 +39,16 @@ func (ports Ports) Plug(ctx context.Context, p bridgeport.Port) error {
 // Admit returns a port with the flags that its VNet asks for, or why the VNet cannot take it. A port
 // of any other bridge is returned as it is.
 func (ports Ports) Admit(ctx context.Context, p bridgeport.Port) (bridgeport.Port, error) {
+	return ports.admit(p, func(vnet string) error { return ports.awaitBridge(ctx, vnet) })
+}
+
+// Check says why the SDN's files keep a port off its VNet. It does not look for the VNet's bridge.
+func (ports Ports) Check(p bridgeport.Port) error {
+	_, err := ports.admit(p, func(string) error { return nil })
+	return err
+}
+
+func (ports Ports) admit(p bridgeport.Port, awaitBridge func(vnet string) error) (bridgeport.Port, error) {
 	if p.Bridge == "" {
 		return p, nil
 	}
@@ -70,7 +80,7 @@ func (ports Ports) Admit(ctx context.Context, p bridgeport.Port) (bridgeport.Por
 	if err != nil || isPlain {
 		return p, err
 	}
-	return p, ports.awaitBridge(ctx, vnet.ID)
+	return p, awaitBridge(vnet.ID)
 }
 
 // FlagsOf returns the flags of the port of a NIC on a VNet.

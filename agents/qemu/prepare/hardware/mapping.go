@@ -119,13 +119,21 @@ func (m Mappings) checkPCI(e entry) error {
 	return nil
 }
 
-// Directory returns the path of a name.
-func (m Mappings) Directory(id string) (string, error) {
+// DirectoryPath returns the path of a name, without looking at it.
+func (m Mappings) DirectoryPath(id string) (string, error) {
 	here, _, err := m.lookup("directory", id)
 	if err != nil {
 		return "", err
 	}
-	path := here[0]["path"]
+	return here[0]["path"], nil
+}
+
+// Directory returns the path of a name, which has to be a directory.
+func (m Mappings) Directory(id string) (string, error) {
+	path, err := m.DirectoryPath(id)
+	if err != nil {
+		return "", err
+	}
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
 		return "", fmt.Errorf("mapping '%s': %q is not a directory of this node", id, path)
 	}

@@ -33,6 +33,6 @@ func (m Mappings) Missing(s *guest.Section) map[string]error {
 		return nil
 	})
 	check("usb", "mapping", func(id string) error { _, err := m.USB(id); return err })
-	check("virtiofs", "dirid", func(id string) error { _, _, err := m.lookup("directory", id); return err }) // its file system may hang
+	check("virtiofs", "dirid", func(id string) error { _, err := m.DirectoryPath(id); return err }) // its file system may hang
 	return missing
 }

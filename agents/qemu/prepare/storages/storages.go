@@ -30,15 +30,9 @@ func (r Resolver) Resolve(ctx context.Context, id string) (blockdev.Volume, erro
 	if filepath.IsAbs(id) {
 		return volumeAt(id)
 	}
-	at, err := r.Locate(id)
+	at, err := r.locate(id)
 	if err != nil {
 		return blockdev.Volume{}, err
-	}
-	content := contenttype.OfVolume(at.Volume.Content, id)
-	if _, given := at.Config.Values["content"]; given && content != contenttype.VMState { // saved memory is loaded wherever it is
-		if err := at.Config.Keeps(content); err != nil {
-			return blockdev.Volume{}, err
-		}
 	}
 	if _, activates := at.Plugin.(storage.VolumeActivator); activates {
 		if err := r.ActivateVolumes(ctx, "", id); err != nil {
@@ -66,6 +60,19 @@ func (r Resolver) Resolve(ctx context.Context, id string) (blockdev.Volume, erro
 	v.SyncOnly, v.BufferedSync = blocks(at.Config, v)
 	v.Content, v.Owner = at.Volume.Content, at.Volume.VMID
 	return withDependencies(v, b), nil
+}
+
+// locate finds the storage of a volume, and refuses one that is not for such content.
+func (r Resolver) locate(id string) (storage.Located, error) {
+	at, err := r.Locate(id)
+	if err != nil {
+		return at, err
+	}
+	content := contenttype.OfVolume(at.Volume.Content, id)
+	if _, given := at.Config.Values["content"]; given && content != contenttype.VMState { // saved memory is loaded wherever it is
+		return at, at.Config.Keeps(content)
+	}
+	return at, nil
 }
 
 // Grow enlarges a volume of a VM.
