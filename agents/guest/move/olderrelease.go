@@ -5,10 +5,12 @@ import (
 	"maps"
 	"slices"
 
+	"etcpve/agents/kit/pcilayout"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/property"
 	"etcpve/cfs/format/tasks"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
@@ -28,6 +30,15 @@ func checkTargetReads(c *guest.Config, m members.Members, target string) error {
 		}
 	}
 	return nil
+}
+
+// checkTargetLayout refuses to move a VM to a node on which its devices would get other addresses.
+func checkTargetLayout(v *view.View, c *guest.Config, target string) error {
+	unfit, err := pcilayout.UnfitNodes(v, c)
+	if slices.Contains(unfit, target) {
+		return fmt.Errorf("node '%s' %s; upgrade that node first", target, pcilayout.Unfit)
+	}
+	return err
 }
 
 // newerSetting names something in a section that a node without members.ProtocolPVE93 refuses, or returns "".

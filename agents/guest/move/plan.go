@@ -21,6 +21,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/tasks"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/treefile"
 )
@@ -79,6 +80,9 @@ func (j transfer) plan(ctx context.Context) (*Plan, error) {
 		err = checkTargetReads(p.Config, members.Members, p.Target)
 	}
 	if err != nil {
+		return nil, err
+	}
+	if err := checkTargetLayout(view.Dir(j.Tree), p.Config, p.Target); err != nil {
 		return nil, err
 	}
 	running, err := j.Running(ctx, j.VMID)

@@ -9,6 +9,7 @@ import (
 
 	"etcpve/agents/guest/guestkit"
 	guestview "etcpve/agents/guest/view"
+	"etcpve/agents/kit/pcilayout"
 	"etcpve/agents/kit/replica"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
@@ -33,6 +34,7 @@ type Needs struct {
 
 	SnapshotCDs []string // the same in snapshots, each with the snapshot's name; a migration takes those along too
 
+	UnfitNodes []string // those that would change its PCI layout
 	LocalDisks bool     // it cannot start without data on a local storage
 	Copies     []string // the nodes that replication has given that data, of whatever age
 
@@ -80,6 +82,7 @@ func ReadNeeds(tree *view.View, g layout.Guest) (n Needs, err error) {
 		n.Devices = guestkit.LocalMounts(c.Main)
 	} else {
 		n.CPUs = guestview.Guest{Config: c}.CPUs()
+		n.UnfitNodes, _ = pcilayout.UnfitNodes(tree, c) // what is not known does not count against a node
 		err = n.readDevices(tree, c.Main)
 	}
 	if g.Kind == layout.QEMU && c.Main.Identity().UID != "" {

@@ -5,6 +5,8 @@ package placement
 import (
 	"fmt"
 	"slices"
+
+	"etcpve/agents/kit/pcilayout"
 )
 
 // A Way is how a guest gets to a node.
@@ -46,6 +48,9 @@ func Check(g Needs, name string, n Node, way Way) (v Verdict) {
 		if n.ListsBridges && !slices.Contains(n.Bridges, bridge) {
 			v.Obstacles = append(v.Obstacles, "has no bridge "+bridge)
 		}
+	}
+	if slices.Contains(g.UnfitNodes, name) {
+		v.Obstacles = append(v.Obstacles, pcilayout.Unfit)
 	}
 	for _, m := range g.Mappings {
 		if !slices.Contains(m.Nodes, name) {

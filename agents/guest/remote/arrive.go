@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/pcilayout"
 	"etcpve/agents/kit/sparse"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
@@ -51,6 +52,7 @@ func (s *session) importVolume(ctx context.Context, c command) (reply, error) {
 		return reply{}, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
+	s.isFromEtcpve = s.isFromEtcpve || c.Sparse != 0
 	in := &intake{cancel: cancel, done: make(chan struct{})}
 	s.intake = in
 	go func() {
@@ -190,6 +192,7 @@ func (s *session) configure(ctx context.Context, c command) error {
 	if err != nil {
 		return err
 	}
+	s.pciLayout = pcilayout.Extract(told.Main)
 	if err := s.allowed(told); err != nil {
 		return err
 	}
@@ -210,6 +213,9 @@ func (s *session) configure(ctx context.Context, c command) error {
 		if _, err := s.adopt(ctx, uid, false); err != nil {
 			return err
 		}
+	}
+	if err := s.recordLayout(ctx); err != nil {
+		return err
 	}
 	told.Main.Set("lock", guestkit.LockCreate)
 	err = s.editReserved(ctx, func(now *guest.Config) {

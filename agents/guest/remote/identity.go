@@ -84,6 +84,9 @@ func (s *sending) introduce(ctx context.Context) error {
 		return fmt.Errorf("the target cluster uses version %d of the migration protocol, but this node uses %d; upgrade the older side", r.API, version)
 	}
 	s.sparse = r.Sparse
+	if err := s.offerLayout(r); err != nil {
+		return err
+	}
 	uid := s.p.config.Main.Identity().UID
 	if agreed < identitySince {
 		s.p.config.Main.RemoveIdentity(s.p.config.Kind)

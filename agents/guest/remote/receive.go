@@ -56,6 +56,9 @@ type session struct {
 	sizes       map[string]int64 // of the fills, in bytes
 	unknown     *guest.Problem   // a setting that this release does not know
 
+	pciLayout    string // that the source has named
+	isFromEtcpve bool   // the source has done something that Proxmox VE does not
+
 	waiting      *Waiting // nil unless a QEMU waits for it
 	relays       sync.WaitGroup
 	cancelRelays context.CancelFunc

@@ -43,6 +43,9 @@ func (s *session) start(ctx context.Context, c command) (reply, error) {
 	if err := c.Start.check(); err != nil {
 		return reply{}, err
 	}
+	if err := s.recordRunningLayout(ctx, c.Start.Machine, c.Start.CPU); err != nil {
+		return reply{}, err
+	}
 	if err := s.Keep(keyStarted, "1"); err != nil {
 		return reply{}, err
 	}

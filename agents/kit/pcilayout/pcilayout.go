@@ -9,6 +9,8 @@ package pcilayout
 
 import (
 	"context"
+	"errors"
+	"io/fs"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +18,7 @@ import (
 	"etcpve/agents/kit/inventory"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/inventoryfile"
+	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
@@ -95,19 +98,31 @@ func mayMove(key string) bool {
 	return isListed && number >= first
 }
 
-// NeedsCurrentRelease reports whether a node with an older release, which builds only the legacy
-// layout, would give a guest other addresses than it has.
-func NeedsCurrentRelease(v *view.View, c *guest.Config) (bool, error) {
+// UnfitNodes returns the online nodes with an older release, if the legacy layout that they build would give
+// a guest other addresses than it has.
+func UnfitNodes(v *view.View, c *guest.Config) ([]string, error) {
 	if c.Kind != layout.QEMU || !Matters(c.Main) {
-		return false, nil
+		return nil, nil
 	}
-	if c.Main.Has(Key) {
-		return c.Main.Get(Key) == Proxmox, nil
+	m, err := v.Members()
+	if errors.Is(err, fs.ErrNotExist) { // a plain directory
+		return nil, nil
 	}
-	r, err := inventory.Read(v, c.VMID)
 	if err != nil {
-		return false, err
+		return nil, err
 	}
-	has, err := ofRecord(v, c.VMID, r)
-	return has == Proxmox, err
+	older, has := m.Older(members.ProtocolPVE93), c.Main.Get(Key)
+	if older != nil && has == "" {
+		var r inventory.Record
+		if r, err = inventory.Read(v, c.VMID); err == nil {
+			has, err = ofRecord(v, c.VMID, r)
+		}
+	}
+	if has != Proxmox {
+		return nil, err
+	}
+	return older, err
 }
+
+// Unfit continues a sentence that begins with the name of such a node.
+const Unfit = "runs an older release, which cannot build the VM's PCI layout"
