@@ -222,7 +222,7 @@ func (s *source) choose(c *guest.Config) (drives.Selection, error) {
 	if s.remote != nil {
 		storages = drives.WithoutSharing(storages)
 	}
-	return drives.Select(c, storages, func(volume string) error { return checkVolume(s.guest.Catalog, s.job.Job, volume) })
+	return drives.Select(c, storages, func(volume string) error { return volumes.CheckReplicable(s.guest.Catalog, s.job.Job, volume) })
 }
 
 // observeGuest returns the volumes that the guest has open.
@@ -250,7 +250,7 @@ func (s *source) openVolume(ctx context.Context, drive guest.Volume, open map[st
 	t, isOpen := open[drive.Volume]
 	canSnapshot, _ := s.guest.Catalog.Can("snapshot", drive.Volume, "") // LookUp reports an unknown volume
 	switch v.isOpen = isOpen; {
-	case isStreamed(s.guest.Catalog, drive.Volume, s.job.ForDisk(drive.Key, s.copied)):
+	case volumes.IsStreamed(s.guest.Catalog, drive.Volume, s.job.ForDisk(drive.Key, s.copied)):
 		v.access = streamed
 		if err = volumes.MustExist(ctx, s.guest.Catalog, drive.Volume); err == nil {
 			v.snapshots, err = volumes.Snapshots(ctx, s.guest.Catalog, drive.Volume)
@@ -482,21 +482,3 @@ func (s *source) spoolAfter(ctx context.Context, take func() error) error {
 
 // release lets go of the moment early. The end of the run tries again, and reports a failure.
 func (s *source) release(ctx context.Context) { _ = s.node.release(ctx, s.job.VMID) }
-
-// checkVolume refuses a volume that cannot be replicated by a job.
-func checkVolume(catalog storage.Catalog, j replica.Job, volume string) error {
-	at, err := catalog.Locate(volume)
-	switch {
-	case err != nil:
-		return err
-	case at.Volume.Content != storage.Images:
-		return errors.New("it is not a disk image")
-	case at.Volume.VMID != j.VMID:
-		return fmt.Errorf("it belongs to guest %d", at.Volume.VMID)
-	case at.Volume.IsBase:
-		return errors.New("it is the base volume of a template")
-	case at.Volume.Format == storage.Subvol && !isStreamed(catalog, volume, j):
-		return errors.New("a directory can only be replicated from ZFS to ZFS, or from Btrfs to Btrfs, within the cluster")
-	}
-	return nil
-}

@@ -18,21 +18,6 @@ import (
 	"etcpve/cfs/format/view"
 )
 
-// isStreamed reports whether a volume travels as its storage's own snapshot streams: on ZFS and
-// Btrfs, to a storage of the same type. A mirror writes blocks, so never with mode sync.
-func isStreamed(catalog storage.Catalog, volume string, j replica.Job) bool {
-	if j.Sync {
-		return false
-	}
-	at, r := catalog.Replicator(volume)
-	if r == nil || j.Storage == "" {
-		return r != nil && j.Target != replica.Remote // which does not trust a storage's stream
-	}
-	catalog.Node = j.Target
-	there, _, err := catalog.Find(j.Storage)
-	return err == nil && there.Type == at.Config.Type
-}
-
 // sendStreams sends the snapshots of a volume that follow base, one after the other, up to that of the run.
 func (s *source) sendStreams(ctx context.Context, v *volume, base, state string) (err error) {
 	at, r := s.guest.Catalog.Replicator(v.drive.Volume)

@@ -4,13 +4,13 @@ import (
 	"encoding/json"
 	"maps"
 	"os"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
 	"etcpve/agents/kit/method"
+	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/schema"
 	"etcpve/fixtures/golden"
 )
@@ -49,7 +49,7 @@ func readFacts(t testing.TB) (facts []fact) {
 }
 
 // quotedLimit matches a limit that is published as a string.
-var quotedLimit = regexp.MustCompile(`("(?:minimum|maximum|minLength|maxLength)": ?)"([-.\d]+)"`)
+var quotedLimit = lazyregexp.New(`("(?:minimum|maximum|minLength|maxLength)": ?)"([-.\d]+)"`)
 
 func read(t testing.TB, file string, into any) {
 	t.Helper()
@@ -57,7 +57,7 @@ func read(t testing.TB, file string, into any) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := json.Unmarshal(quotedLimit.ReplaceAll(text, []byte("$1$2")), into); err != nil {
+	if err := json.Unmarshal([]byte(quotedLimit.ReplaceAllString(string(text), "$1$2")), into); err != nil {
 		t.Fatalf("%s: %v", file, err)
 	}
 }
