@@ -70,6 +70,7 @@ type RealmConfig struct {
 	Default           bool
 	Values            map[string]string // all settings, as they are written
 	Err               error             // why nobody can log in, if it is defined wrongly
+	Unknown           string            // names an unknown part, with which the realm adds and deletes no users and memberships
 }
 
 // ReadRealms returns the realms of a tree, sorted. The realms pam and pve are
@@ -100,7 +101,10 @@ func ReadRealms(tree string) ([]RealmConfig, error) {
 
 // readRealm reads one definition. A mistake in it is no other realm's.
 func readRealm(s section.Parsed) RealmConfig {
-	r := RealmConfig{ID: s.ID, Type: s.Type, Values: map[string]string{}}
+	r := RealmConfig{ID: s.ID, Type: s.Type, Values: map[string]string{}, Unknown: s.Unknown}
+	if s.Stopped {
+		r.Err = fmt.Errorf("realm '%s' cannot be used: %s", s.ID, s.Unknown)
+	}
 	for key, values := range s.Values {
 		r.Values[key] = strings.Join(values, "")
 	}

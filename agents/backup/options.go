@@ -150,7 +150,10 @@ func (b Backups) applyStorageSettings(o *options, log *task.Log) error {
 		if err != nil {
 			return err
 		}
-		rule = s.Value("prune-backups")
+		rule = s.Retention()
+		if s.Unknown != "" && o.asked["prune-backups"] == "" {
+			log.Warnf("no backups are pruned: %s", s.Unknown)
+		}
 	}
 	if usesNodeRule := rule == "" && o.asked["prune-backups"] == "" && o.defaults["prune-backups"] != ""; usesNodeRule {
 		bad, err := BadKeys(b.Tree, storage.File, definitions.Storage)
@@ -284,10 +287,19 @@ func Defaults(path string) (values map[string]string, passed []error, err error)
 	if errors.Is(err, os.ErrNotExist) {
 		return values, nil, nil
 	}
+	hasUnknown := false // in the retention settings
 	for _, s := range settings.Parse(string(content)).Settings() {
 		wrong := errors.New("no such setting")
 		if _, takes := definitions.Jobs.Types["vzdump"].Options[s.Key]; takes {
-			wrong = definitions.Jobs.Base[s.Key].Check(s.Value)
+			rule := definitions.Jobs.Base[s.Key]
+			for _, u := range rule.Unknowns(s.Value) {
+				hasUnknown = hasUnknown || s.Key == "prune-backups"
+				if u.IsPart {
+					passed = append(passed, fmt.Errorf("%s: line %d: %s: %s has no effect", path, s.Line, s.Key, u))
+				}
+			}
+			s.Value = rule.WithoutUnknownParts(s.Value)
+			wrong = rule.Check(s.Value)
 		}
 		if s.Key == "exclude-path" {
 			var patterns []string
@@ -299,6 +311,9 @@ func Defaults(path string) (values map[string]string, passed []error, err error)
 			continue
 		}
 		values[s.Key] = s.Value
+	}
+	if hasUnknown {
+		delete(values, "prune-backups")
 	}
 	return values, passed, err
 }

@@ -171,7 +171,7 @@ func (b Backups) checkStorage(id, content string, hasScript bool) error {
 // jobWarnings says where jobs do something else than their sections suggest.
 func jobWarnings(all []jobs.Job) (lines []reconcile.Line) {
 	for _, j := range all {
-		if j.BadKey != "" && j.Enabled() {
+		if j.BadKey != "" && !j.Stopped && j.Enabled() {
 			lines = append(lines, reconcile.Line{Key: "warning", Value: fmt.Sprintf("job %s makes backups, but prunes none: %s", j.ID, j.BadKey)})
 		}
 		if j.Get("pool") != "" && j.Get("exclude") != "" {

@@ -135,7 +135,7 @@ func (d domain) asSaved(name, before, text string) (string, []owned.Kept) {
 // checkSave refuses a text that the checker does not take, with its words, or that the caller
 // may not save. Else it returns what the checker doubts.
 func (d domain) checkSave(c *method.Call, name, before string, there bool, after string, strict strictness) (said any, err error) {
-	problems, doubts := format.Check(name, []byte(after))
+	problems, doubts := format.CheckSave(view.Dir(d.Tree), name, []byte(after))
 	if len(problems) > 0 {
 		return describe(problems), wrong(problems)
 	}

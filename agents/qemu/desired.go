@@ -124,6 +124,15 @@ func Settings(file *guest.Config) cmdline.Config {
 	return c
 }
 
+// refuseUnknownValues fails for settings with which the VM would get other hardware than was meant.
+func refuseUnknownValues(settings cmdline.Config) error {
+	c := guest.New(layout.QEMU, 0)
+	for key, value := range settings {
+		c.Main.Set(key, value)
+	}
+	return c.StartError()
+}
+
 // settle writes the changes that waited for the start of a VM into its file: they
 // are in effect from now on.
 func (a *Agent) settle(ctx context.Context, d Desired) error {

@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/prepare/firmware"
 	"etcpve/agents/qemu/prepare/hardware"
+	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout/treefile"
 )
@@ -108,7 +109,7 @@ func (a *Agent) cpuModels() (map[string]cmdline.Options, error) {
 	}
 	models := map[string]cmdline.Options{}
 	for _, s := range section.ParseDocument(string(content), "").Sections {
-		if s.Type != "cpu-model" {
+		if s.Type != "cpu-model" || definitions.CPUModels.WhyStopped(s) != nil {
 			continue
 		}
 		model := cmdline.Options{}

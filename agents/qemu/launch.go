@@ -112,6 +112,9 @@ func explainBaseVolume(vmid uint32, c cmdline.Config, err error) error {
 
 // build makes the command line of a VM that boots, or goes on from a state.
 func (a *Agent) build(ctx context.Context, vmid uint32, d Desired, from state.Resumption, devices map[string]cmdline.PCIAssignment) (command cmdline.Command, accel string, err error) {
+	if err := refuseUnknownValues(d.Config); err != nil { // also for a VM that arrives
+		return command, "", err
+	}
 	facts, accel, err := a.hostFor(ctx, d.Config)
 	if err == nil && !from.Arrives { // a VM that migrates here is emulated already
 		err = a.checkFallback(accel)

@@ -27,6 +27,9 @@ func (a *Agent) Command(ctx context.Context, vmid uint32, snapshot string) (cmdl
 	if err != nil {
 		return cmdline.Command{}, err
 	}
+	if err := refuseUnknownValues(d.Config); err != nil {
+		return cmdline.Command{}, a.at(d, err)
+	}
 	facts, _, err := a.hostFor(ctx, d.Config)
 	if err != nil {
 		return cmdline.Command{}, a.at(d, err)

@@ -52,7 +52,7 @@ func (a *Agent) push(ctx context.Context, content []byte) {
 		return
 	}
 	servers := section.Parse(definitions.MetricServers, ServersFile, string(text), true).Sections
-	servers = slices.DeleteFunc(servers, func(s section.Parsed) bool { return setting(s, "disable") == "1" || s.Broken })
+	servers = slices.DeleteFunc(servers, func(s section.Parsed) bool { return setting(s, "disable") == "1" || !s.IsUsable() })
 	a.deliveries.expect(text, servers)
 	a.tell("status of the metric servers", a.deliveries.publish())
 	if len(servers) == 0 {

@@ -64,6 +64,8 @@ func (c Catalog) Find(id string) (*Config, Plugin, error) {
 	s := all[i]
 	s.Devices = c.devices
 	switch p := c.Plugins[s.Type]; {
+	case s.Stopped:
+		return nil, nil, fmt.Errorf("storage '%s' cannot be used: %s", id, s.Unknown)
 	case !s.Enabled():
 		return nil, nil, fmt.Errorf("storage '%s' is disabled", id)
 	case !s.OnNode(c.Node):

@@ -31,6 +31,10 @@ type Config struct {
 	ID, Type string
 	Values   map[string]string
 	Devices  bool // volumes are asked for as devices of the node
+
+	// As in section.Parsed. They are not in the node's record of active storages.
+	Unknown string `json:"-"`
+	Stopped bool   `json:"-"`
 }
 
 // Local is the storage "local" where storage.cfg does not name it.
@@ -41,7 +45,7 @@ func Local() section.Parsed {
 }
 
 func configOf(s section.Parsed) *Config {
-	c := &Config{ID: s.ID, Type: s.Type, Values: map[string]string{}}
+	c := &Config{ID: s.ID, Type: s.Type, Values: map[string]string{}, Unknown: s.Unknown, Stopped: s.Stopped}
 	for key, values := range s.Values {
 		c.Values[key] = strings.Join(values, ",")
 	}
@@ -88,7 +92,16 @@ func (c *Config) Bool(key string) bool {
 }
 
 // Enabled reports whether the storage may be used at all.
-func (c *Config) Enabled() bool { return !c.Bool("disable") }
+func (c *Config) Enabled() bool { return !c.Bool("disable") && !c.Stopped }
+
+// Retention returns the setting prune-backups. A storage with an unknown part keeps all backups,
+// because that part may have been meant to keep more.
+func (c *Config) Retention() string {
+	if c.Unknown != "" {
+		return "keep-all=1"
+	}
+	return c.Value("prune-backups")
+}
 
 // OnNode reports whether the storage is meant for a node.
 func (c *Config) OnNode(node string) bool {

@@ -87,6 +87,7 @@ func (f Face) command(m method.Method, words string, way Way) cli.Command {
 		set = schema.Values{}
 	}
 	c := cli.Command{Words: plainWords(words), Summary: m.Text, Options: m.Keys.With(nil), Prompt: way.Prompt, PromptIfLast: way.PromptIfLast, Content: way.Content, TakesEmpty: true}
+	c.TakesUnknownParts = m.HasPart != nil
 	if way.Text != "" {
 		c.Summary = way.Text
 	}

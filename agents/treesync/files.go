@@ -143,12 +143,12 @@ func (c *comparison) check(paths []string) error {
 
 // problemsOf returns the errors in a file of the source. It may lack a required secret that the tree has.
 func (c *comparison) problemsOf(path string) []text.Error {
-	problems, _ := format.Check(path, c.source[path])
+	problems, _ := format.CheckSave(c.tree, path, c.source[path])
 	if problems == nil {
 		return nil
 	}
 	current, _ := c.current(path) // without it, no secret is put back
-	left, _ := format.Check(path, []byte(redact.RestoreSince(path, string(c.source[path]), string(current), string(c.base[path]))))
+	left, _ := format.CheckSave(c.tree, path, []byte(redact.RestoreSince(path, string(c.source[path]), string(current), string(c.base[path]))))
 	return slices.DeleteFunc(problems, func(p text.Error) bool {
 		return !slices.ContainsFunc(left, func(other text.Error) bool { return other.Key == p.Key && other.Message == p.Message })
 	})

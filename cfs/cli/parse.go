@@ -209,6 +209,9 @@ func (c *Command) check(call *Call) error {
 		case rule == nil, given && value == "" && slices.Contains(c.Prompt, name): // it will be asked for
 		case given && value == "" && c.TakesEmpty && c.Options[name] != nil && bool(rule.Optional):
 		case given:
+			if c.TakesUnknownParts {
+				value = rule.WithoutUnknownParts(value)
+			}
 			if err := rule.Check(value); err != nil {
 				refused = append(refused, name+": "+strings.TrimSpace(err.Error()))
 				hints = append(hints, hintsFor(name, rule, err)...)

@@ -51,6 +51,9 @@ type Command struct {
 	// TakesEmpty says that Run accepts an empty value for any option that is not required.
 	TakesEmpty bool
 
+	// TakesUnknownParts says that Run judges the unknown parts of property strings.
+	TakesUnknownParts bool
+
 	// Implied are parameters that the command gives by itself, for options that require them.
 	Implied []string
 }

@@ -39,9 +39,11 @@ func (r *cephReader) Line(l text.Line) {
 
 // End returns everything that is wrong, and what is only doubtful.
 func (r *cephReader) End() (refused, warnings []text.Error) {
-	if refused, warnings = r.Reader.End(); len(refused) > 0 {
-		return refused, warnings
-	}
-	refused, more := cephcluster.CheckValues(r.content.String())
-	return append(refused, cephcluster.CheckChange(r.before, r.content.String())...), append(warnings, more...)
+	refused, warnings = r.Reader.End()
+	refused = withRules(refused, func() []text.Error {
+		wrong, doubtful := cephcluster.CheckValues(r.content.String())
+		warnings = append(warnings, doubtful...)
+		return append(wrong, cephcluster.CheckChange(r.before, r.content.String())...)
+	})
+	return refused, warnings
 }

@@ -2,7 +2,8 @@
 // check of its content, the objects it defines and the keys that refer to objects.
 //
 // A save is refused for what cannot be read; unknown keys and section types
-// get a warning and survive. Files without a known format, and empty ones, always pass.
+// get a warning and survive. Unknown parts and values of known keys are refused
+// unless the file has them already; see CheckSave. Files without a known format, and empty ones, always pass.
 // The package works on one file's text and never opens a file; package refs
 // follows references across a tree.
 package format
@@ -95,6 +96,7 @@ func (c *Checker) mask(problems []text.Error) []text.Error {
 		if 0 < p.Line && p.Line <= len(c.lines) {
 			line := c.lines[p.Line-1]
 			problems[i].Message, problems[i].Key = secret.MaskLine(p.Message, line), secret.MaskLine(p.Key, line)
+			problems[i].Unknown.Warning = secret.MaskLine(p.Unknown.Warning, line)
 		}
 	}
 	return problems

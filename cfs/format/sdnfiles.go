@@ -65,16 +65,14 @@ func (r *sdnReader) Line(l text.Line) {
 
 // Problems returns what is wrong with the lines read so far.
 func (r *sdnReader) Problems() []text.Error {
-	if problems := r.Reader.Problems(); len(problems) > 0 || r.content.Len() > longestEarly {
-		return problems
+	if r.content.Len() > longestEarly {
+		return r.Reader.Problems()
 	}
-	return sdn.CheckFile(r.file, r.content.String(), r.zones, true)
+	return withRules(r.Reader.Problems(), func() []text.Error { return sdn.CheckFile(r.file, r.content.String(), r.zones, true) })
 }
 
 // End returns everything that is wrong, and what is only doubtful.
 func (r *sdnReader) End() (refused, warnings []text.Error) {
-	if refused, warnings = r.Reader.End(); len(refused) > 0 {
-		return refused, warnings
-	}
-	return sdn.CheckFile(r.file, r.content.String(), r.zones, false), warnings
+	refused, warnings = r.Reader.End()
+	return withRules(refused, func() []text.Error { return sdn.CheckFile(r.file, r.content.String(), r.zones, false) }), warnings
 }

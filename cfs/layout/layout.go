@@ -49,6 +49,9 @@ const PowerDir = "power"
 // and rm -r * do not empty it.
 const TrashDir = ".trash"
 
+// VouchFile takes the digest of a content whose unknown parts and values a save may add.
+const VouchFile = ".vouch"
+
 // Group is the name of the group that owns everything in the tree.
 const Group = "www-data"
 

@@ -5,6 +5,7 @@ import (
 	"etcpve/cfs/command"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/mount/origin"
+	"etcpve/cfs/mount/review"
 	"etcpve/cfs/mount/virtual"
 	"etcpve/cfs/tree"
 )
@@ -16,6 +17,7 @@ type rules struct {
 	cfg      Config
 	rejected *virtual.Rejected
 	removers removers
+	vouched  review.Vouched
 	isStaged bool
 
 	send       func(cancel <-chan struct{}, c *command.Command, own origin.Origin) (tree.Result, error)

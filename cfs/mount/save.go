@@ -4,7 +4,10 @@ import (
 	"bytes"
 	"errors"
 
+	"etcpve/cfs/format"
 	"etcpve/cfs/format/clusterlog"
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/mount/content"
 	"etcpve/cfs/mount/holder"
@@ -203,7 +206,17 @@ func (m *Mount) checkLines(h *handle, off uint64, part []byte) error {
 
 // judge is who decides on saves.
 func (m *rules) judge() review.Reviewer {
-	return review.Reviewer{Check: m.cfg.Check, Rejected: m.rejected, Log: m.cfg.Log, Now: m.cfg.Now, Busy: m.cfg.Busy}
+	return review.Reviewer{Check: m.cfg.Check, Stock: m.stockOf, Vouched: &m.vouched, Rejected: m.rejected, Log: m.cfg.Log, Now: m.cfg.Now, Busy: m.cfg.Busy}
+}
+
+// stockOf counts the unknown parts and values that a save may keep. A file that was removed or emptied
+// may get back those of its last content: tar, install and some editors save like that.
+func (m *rules) stockOf(path string) schema.Stock {
+	stock := format.StockIn(view.New(m.cfg.Tree.FS()), path)
+	if e, _ := m.cfg.Tree.Lookup(path); len(e.Data) == 0 && m.cfg.History != nil {
+		stock.Merge(format.StockOf(path, virtual.LastContent(m.cfg.History, path)))
+	}
+	return stock
 }
 
 // mayBecome judges the content of a file that takes another name.

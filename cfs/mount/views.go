@@ -36,6 +36,7 @@ func (m *Mount) newViews() *virtual.Root {
 		v.Hide(virtual.LabelsName, &virtual.Guests{Tree: m.cfg.Tree, Labels: m.cfg.Labels})
 	}
 	v.Hide(virtual.AuthorName, virtual.File{Mode: 0o600, Render: func(uint32) []byte { return nil }})
+	v.Hide(layout.VouchFile, virtual.WritableFile{File: virtual.File{Mode: 0o600, Render: func(uint32) []byte { return nil }, Store: m.vouched.Add}})
 	v.Hide(clusterlog.File, virtual.Audit{Log: m.cfg.ClusterLog, Record: m.cfg.Audit})
 	v.Hide(layout.ClaimedDir, &m.claimedTasks)
 	v.Hide(rights.File, virtual.File{Mode: 0o600, Unsized: true, Render: func(uint32) []byte { return m.users.Render() }})

@@ -261,6 +261,9 @@ func (r restoration) save(path string, content []byte) (err error) {
 			return err
 		}
 	}
+	if err := draft.Vouch(r.mount, content); err != nil {
+		return err
+	}
 	return draft.Save(filepath.Join(r.mount, path), content, 0o640)
 }
 

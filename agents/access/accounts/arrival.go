@@ -36,7 +36,7 @@ func UserOf(r access.RealmConfig, claims map[string]any) (string, error) {
 func (a Accounts) Arrive(ctx context.Context, r access.RealmConfig, id string, claims map[string]any) error {
 	return a.edit(ctx, "login", func(c *user.Config) error {
 		if c.Users[id] == nil {
-			if r.Values["autocreate"] != "1" {
+			if r.Values["autocreate"] != "1" || r.Unknown != "" {
 				return fmt.Errorf("no such user ('%s')", id)
 			}
 			u := &user.User{Enable: true, Groups: map[string]bool{}, Tokens: map[string]*user.Token{}}
@@ -52,7 +52,7 @@ func (a Accounts) Arrive(ctx context.Context, r access.RealmConfig, id string, c
 			}
 		}
 		claim := r.Values["groups-claim"]
-		if claim == "" || !user.FitsInList(id) {
+		if claim == "" || r.Unknown != "" || !user.FitsInList(id) {
 			return nil
 		}
 		if claims[claim] == nil { // it says nothing: Entra ID leaves it out for a user with more than 200 groups

@@ -119,7 +119,7 @@ func configure(d *section.Document, id string, s Settings) error {
 	}
 	parsed := section.Parse(definitions.Realms, access.RealmFile, d.String(), true)
 	for _, r := range parsed.Rejected {
-		if r.Section == id {
+		if _, isGiven := s[r.Key]; r.Section == id && isGiven { // the file may keep unknown keys and values
 			return fmt.Errorf("%s: %s", r.Key, strings.TrimSpace(r.Err))
 		}
 	}

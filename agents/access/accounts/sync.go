@@ -35,6 +35,9 @@ type Sync struct {
 // NewSync reads what is asked for: scope, enable-new, remove-vanished and dry-run. What is
 // not said, the realm's definition says.
 func NewSync(r access.RealmConfig, others []string, asked Settings) (Sync, error) {
+	if r.Unknown != "" {
+		return Sync{}, fmt.Errorf("realm '%s' is not synchronized: %s", r.ID, r.Unknown)
+	}
 	preset, err := definitions.Realms.Base["sync-defaults-options"].Format.Keys.Parse(r.Values["sync-defaults-options"])
 	if r.Values["sync-defaults-options"] != "" && err != nil {
 		return Sync{}, fmt.Errorf("realm '%s': sync-defaults-options: %w", r.ID, err)

@@ -66,7 +66,7 @@ func (k Keeper) party(site string) (map[string]string, error) {
 		return nil, err
 	}
 	set, _ := settings.Parse(string(text)).Get("webauthn")
-	p, err := definitions.Datacenter["webauthn"].Format.Keys.Parse(set)
+	p, err := definitions.Datacenter["webauthn"].Format.Keys.Read(set)
 	if err != nil || p["id"] == "" {
 		return nil, errors.New("WebAuthn is not configured: add 'webauthn: rp=NAME,id=DOMAIN' to datacenter.cfg")
 	}

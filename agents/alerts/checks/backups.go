@@ -142,7 +142,7 @@ func readBackupJobs(tree string) ([]jobs.Job, error) {
 	cron, e2 := view.Dir(tree).Text(backupcron.File)
 	all, _ := backup.CronJobs(cron) // its status names the lines that are no jobs
 	for _, s := range section.Parse(definitions.Jobs, jobs.File, text, true).Sections {
-		if s.Type == backup.Task && !s.Broken {
+		if s.Type == backup.Task && s.IsUsable() {
 			all = append(all, jobs.Job{Type: s.Type, ID: s.ID, Values: s.Values})
 		}
 	}

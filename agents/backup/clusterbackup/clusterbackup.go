@@ -92,7 +92,7 @@ func (n Node) Handlers() map[string]task.Handler {
 		if err != nil {
 			return err
 		}
-		keep, err := storage.ParseRetention(cmp.Or(r.Params[keyKeep], to.config.Value(keyKeep)))
+		keep, err := storage.ParseRetention(cmp.Or(r.Params[keyKeep], to.config.Retention()))
 		if err != nil {
 			return err
 		}

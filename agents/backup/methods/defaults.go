@@ -46,11 +46,11 @@ func (d domain) defaults(_ context.Context, c *method.Call) (any, error) {
 			return nil, err
 		}
 		r["storage"] = id
-		r.Put("prune-backups", s.Value("prune-backups"))
+		r.Put("prune-backups", s.Retention())
 	} else if id, _ := backup.Target(nil, own); id != "" {
 		r["storage"] = id
 		if s, _, err := d.Catalog.Find(id); err == nil { // else a backup fails, and says why
-			r.Put("prune-backups", s.Value("prune-backups"))
+			r.Put("prune-backups", s.Retention())
 		}
 	}
 	if !c.Can("/nodes/"+c.Values["node"], "Sys.Audit") {

@@ -58,7 +58,7 @@ func (d domain) options(_ context.Context, c *method.Call) (any, error) {
 		switch {
 		case !audit && !slices.Contains([]string{"console", "tag-style", "token-policy"}, s.Key):
 		case rule != nil && rule.Format.Keys != nil && !slices.Contains(plainly, s.Key):
-			if values, err := rule.Format.Keys.Parse(s.Value); err == nil {
+			if values, err := rule.Format.Keys.Parse(rule.WithoutUnknownParts(s.Value)); err == nil {
 				r[s.Key] = object(rule.Format.Keys, values)
 			}
 		case s.Key == "registered-tags":
@@ -90,7 +90,7 @@ func (d domain) tags(file *settings.Document, c *method.Call) ([]string, error) 
 	access, _ := file.Get("user-tag-access")
 	rules, err := definitions.Datacenter["user-tag-access"].Format.Keys.Parse(access)
 	if err != nil {
-		rules = schema.Values{}
+		rules = schema.Values{"user-allow": "none"} // what is not understood grants nothing
 	}
 	all := map[string]bool{}
 	add := func(tags []string) {

@@ -1,7 +1,8 @@
 // Package backuptext checks the configuration and the firewall rules of a backup before its data is
 // restored. Older releases and Proxmox VE have accepted lines that a save refuses today.
 //
-// An invalid line that says where the guest's data is, who owns its files or which network it is on
+// Root's restore keeps unknown parts and values of known keys, which a newer release may have written.
+// Otherwise an invalid line that says where the guest's data is, who owns its files or which network it is on
 // is refused, unless the user overrides it. Any other becomes a comment.
 package backuptext
 
@@ -22,9 +23,10 @@ import (
 
 // A Restore is the guest that is made of a backup.
 type Restore struct {
-	Kind    layout.Kind
-	VMID    uint32
-	Options map[string]string // that the user has given
+	Kind      layout.Kind
+	VMID      uint32
+	Options   map[string]string // that the user has given
+	IsForUser bool              // somebody other than root restores, and nobody can tell which privilege an unknown part needs
 
 	// Override returns the command line option that replaces the line of a key.
 	Override func(key string) string
@@ -86,7 +88,9 @@ func (r Restore) invalidLines(config string) map[int]string {
 	}
 	refusals, _ := guest.Check(r.Kind, r.VMID, config)
 	for _, refusal := range refusals {
-		reasons[refusal.Line] = refusal.Message
+		if !refusal.IsUnknown() || !r.keeps(refusal.Key, c.Main.Get(refusal.Key)) {
+			reasons[refusal.Line] = refusal.Message
+		}
 	}
 	_, badMap := guest.IDMaps(c.Main)
 	for _, l := range text.Lines(config) {
@@ -100,9 +104,52 @@ func (r Restore) invalidLines(config string) map[int]string {
 	return reasons
 }
 
+// keeps reports whether a line is restored with its unknown parts and values. It is not if an option
+// replaces it, or if the backup's data cannot be put in place without understanding it.
+func (r Restore) keeps(key, value string) bool {
+	if r.IsForUser || r.Options[key] != "" || key == "unprivileged" {
+		return false
+	}
+	if !guest.IsVolume(r.Kind, key) {
+		return true
+	}
+	v, err := guest.ParseVolume(r.Kind, key, value)
+	if err != nil || r.Kind == layout.QEMU {
+		return err == nil
+	}
+	lacksSize := v.Options["size"] == "" && strings.Contains(value, ",size=")
+	return !lacksSize && (key == "rootfs" || v.Options["mp"] != "")
+}
+
+// reviewUnknowns warns of the unknown parts and values that root keeps. For a user, it removes the
+// unknown parts, and the lines with unknown values count as invalid.
+func (r Restore) reviewUnknowns(f *Files, config string) string {
+	_, problems := guest.Parse(r.Kind, r.VMID, config)
+	lines := text.Lines(config)
+	snapshots := slices.IndexFunc(lines, isHeader)
+	for _, p := range problems {
+		n, key := p.Place.Line, p.Place.Key
+		isRestored := (snapshots < 0 || n <= snapshots) && r.Options[key] == ""
+		if !isRestored || !p.Kept || p.Unknown { // any save may add what is p.Unknown
+			continue
+		}
+		at := fmt.Sprintf("line %d of the backup's configuration: %s: ", n, key)
+		name, value, _ := strings.Cut(lines[n-1].Text, ":")
+		value = strings.TrimSpace(value)
+		if r.keeps(key, value) {
+			f.Warnings = append(f.Warnings, at+p.Place.Unknown.Warning)
+		} else if known := guest.KnownValue(r.Kind, key, value); r.IsForUser && known != value && known != "" {
+			lines[n-1].Text = name + ": " + known
+			f.Warnings = append(f.Warnings, at+"only root can restore unknown parts; the line becomes '"+known+"'")
+		}
+	}
+	return text.Join(lines)
+}
+
 // checkConfig looks at the main section. Snapshots are not restored.
 func (r Restore) checkConfig(f *Files, config string) (refused error) {
 	var out strings.Builder
+	config = r.reviewUnknowns(f, config)
 	reasons, isMain := r.invalidLines(config), true
 	for _, l := range text.Lines(config) {
 		isMain = isMain && !isHeader(l)

@@ -10,7 +10,7 @@ import (
 )
 
 func restoreWith(kind layout.Kind, option string) Restore {
-	return Restore{Kind: kind, VMID: 100, Options: map[string]string{option: "1"}, Override: func(key string) string { return "--" + key }}
+	return Restore{Kind: kind, VMID: 100, IsForUser: true, Options: map[string]string{option: "1"}, Override: func(key string) string { return "--" + key }}
 }
 
 func TestInvalidSettings(t *testing.T) {
@@ -58,6 +58,24 @@ func TestAFirewallThatLosesALineLocksItsGuest(t *testing.T) {
 		refused, _ := format.Check(layout.FirewallPath(100), []byte(f.Firewall))
 		if err != nil || refused != nil || !strings.HasPrefix(f.Firewall, valid) || strings.Contains(f.Firewall, "\nIN ACCEPT") || (f.Lock == "") != (invalid == "") {
 			t.Errorf("%q: got %+v, %v and %v; want only the valid lines in effect, and a lock if there were others", invalid, f, err, refused)
+		}
+	}
+}
+
+func TestOnlyRootRestoresUnknownPartsAndValues(t *testing.T) {
+	const config = "meta: ctime=1,future=1\nnet0: virtio,future=1\nostype: win12\n"
+	r := restoreWith(layout.QEMU, "start")
+	if f, err := r.Check(config, ""); err != nil || f.Config != "meta: ctime=1,future=1\nnet0: virtio\n# not restored - ostype: win12\n" || len(f.Warnings) != 2 {
+		t.Errorf("for a user: got %+v and %v", f, err)
+	}
+	r.IsForUser = false
+	if f, err := r.Check(config, ""); err != nil || f.Config != config || len(f.Warnings) != 2 {
+		t.Errorf("for root: got %+v and %v, want all lines and two warnings", f, err)
+	}
+	r.Kind = layout.LXC
+	for _, line := range []string{"unprivileged: maybe", "mp0: local:100/a.raw", "rootfs: local:100/a.raw,size=big"} {
+		if _, err := r.Check(line+"\n", ""); !strings.Contains(fmt.Sprint(err), "override it") {
+			t.Errorf("%s: got %v, want a refusal: the files cannot be unpacked without this line", line, err)
 		}
 	}
 }

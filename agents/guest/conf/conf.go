@@ -26,6 +26,7 @@ import (
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/txdir"
 )
 
 // Files are the configurations of one kind of guest on one node. Tree, Node and Kind
@@ -185,7 +186,7 @@ func (f Files) applyChange(e *pendingEdit, content []byte, change func(*guest.Co
 	e.after = inventory.Summarize(c)
 	updated, err := guest.Update(string(content), c)
 	if err == nil {
-		err = f.refused(e.vmid, updated)
+		err = f.admit(c, string(content), updated)
 	}
 	if err == nil {
 		f.NoteEffect()
@@ -200,15 +201,28 @@ func (f Files) NoteEffect() {
 	}
 }
 
-// refused is what the cluster file system will say to a configuration: from there the
-// reason does not come with the error.
-func (f Files) refused(vmid uint32, content string) error {
-	refusals, _ := guest.Check(f.Kind, vmid, content)
-	var errs []error
-	for _, r := range refusals {
-		errs = append(errs, fmt.Errorf("%s:%w", f.Path(vmid), r))
+// admit returns what the cluster file system would say to a save of c's text over old: from there the
+// reason does not come with the error. It vouches for the unknown parts and values that c has brought
+// from a backup or another guest.
+func (f Files) admit(c *guest.Config, old, content string) error {
+	added := guest.Added(f.Kind, c.VMID, content, nil)
+	if added == nil {
+		return nil
 	}
-	return errors.Join(errs...)
+	stock := guest.StockOf(f.Kind, old)
+	if added, _ := stock.Excuse(added); added == nil {
+		return nil
+	}
+	stock.Merge(c.Stock())
+	added, _ = stock.Excuse(added)
+	var errs []error
+	for _, refusal := range added {
+		errs = append(errs, fmt.Errorf("%s:%w", f.Path(c.VMID), &refusal))
+	}
+	if errs != nil {
+		return errors.Join(errs...)
+	}
+	return draft.Vouch(txdir.MountOf(f.Tree), []byte(content))
 }
 
 func (f Files) about(vmid uint32, err error) error {

@@ -2,6 +2,7 @@ package job
 
 import (
 	"errors"
+	"maps"
 
 	"etcpve/cfs/layout"
 )
@@ -21,4 +22,18 @@ func (j Job) CheckAuthorized(settings, firewall string) error {
 		return errors.New("the backup has changed since the restore was requested; request the restore again")
 	}
 	return nil
+}
+
+// IsForUser reports whether somebody other than root has asked for a restore.
+func (j Job) IsForUser() bool {
+	_, isAuthorized := j.Params[AuthorizedKey]
+	return isAuthorized
+}
+
+// ForUser returns the job as it is going to read a backup for a user whose request is yet to be authorized.
+func (j Job) ForUser() Job {
+	params := map[string]string{AuthorizedKey: ""}
+	maps.Copy(params, j.Params)
+	j.Params = params
+	return j
 }

@@ -149,10 +149,9 @@ func CheckText(c *guest.Config) error {
 	if err != nil {
 		return err
 	}
-	refusals, _ := guest.Check(c.Kind, c.VMID, text)
 	var errs []error
-	for _, r := range refusals {
-		errs = append(errs, r)
+	for _, refusal := range guest.Added(c.Kind, c.VMID, text, c.Stock()) {
+		errs = append(errs, &refusal)
 	}
 	return errors.Join(errs...)
 }

@@ -17,6 +17,7 @@ import (
 	"etcpve/cfs/format/datacenter"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/treefile"
 )
@@ -34,8 +35,17 @@ func Changers(kind layout.Kind) []method.Need { return method.OneOn("/vms/{vmid}
 func (d Domain) settings() []method.Method {
 	return []method.Method{
 		{At: "PUT" + one + "/config", Tool: "{tool} set <vmid>", Text: "Change the configuration of a guest. The parameters are the keys of its configuration file.",
-			Needs: Changers(d.Kind), Do: d.About(Set), TakesEmpty: true, Keys: d.taskKeys("config")},
+			Needs: Changers(d.Kind), Do: d.About(Set), TakesEmpty: true, HasPart: d.HasPart, Keys: d.taskKeys("config")},
 	}
+}
+
+// HasPart reports whether the guest of a call has an unknown part in its next settings.
+func (d Domain) HasPart(c *method.Call, part string) bool {
+	vmid, _ := layout.ParseVMID(c.Values["vmid"])
+	tree := view.Dir(d.Tree)
+	g, _, _ := tree.Locate(vmid) // the method reports a guest that cannot be found
+	config, _, err := tree.Guest(g)
+	return err == nil && slices.ContainsFunc(config.Unknowns(), func(u guest.Unknown) bool { return u.Text == part })
 }
 
 // Wanted are the parameters that give settings a value.

@@ -9,6 +9,7 @@ import (
 
 	"etcpve/agents/guest/edit"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/user"
 )
 
@@ -47,7 +48,12 @@ func (j Authorizer) Authorize(c Change) error {
 	}
 	before := cmp.Or(c.Before, guest.New(j.Kind, j.VMID))
 	a := authorization{Authorizer: j, Change: c, privileged: isPrivileged(c.After.Main)}
-	if err := cmp.Or(a.addedUnknowns(before), a.guestSection(before.Main, c.After.Main)); err != nil {
+	if c.Origin != FromGuest {
+		if err := j.AuthorizeUnknowns(before, c.After); err != nil {
+			return err
+		}
+	}
+	if err := a.guestSection(before.Main, c.After.Main); err != nil {
 		return err
 	}
 	if c.Origin == FromCaller {
@@ -71,19 +77,19 @@ type authorization struct {
 	privileged bool // the guest is a privileged container afterwards
 }
 
-// addedUnknowns refuses unknown parts and values that a user brings into the cluster: nobody can tell
+// AuthorizeUnknowns refuses unknown parts and values that a user brings into the cluster: nobody can tell
 // which privilege they will need once they are known. A migration from another cluster always uses
 // a token, so root's tokens count as root if they may change the cluster.
-func (a authorization) addedUnknowns(before *guest.Config) error {
-	if a.Origin == FromGuest || a.Caller.User == user.Root && a.use("/", "Sys.Modify") == nil {
+func (j Authorizer) AuthorizeUnknowns(before, after *guest.Config) error {
+	added := guest.Added(j.Kind, j.VMID, after.Text(), guest.StockOf(j.Kind, before.Text()))
+	i := slices.IndexFunc(added, text.Error.IsUnknown)
+	if i < 0 {
 		return nil
 	}
-	for _, e := range guest.Added(a.Kind, a.VMID, a.After.Text(), guest.StockOf(a.Kind, before.Text())) {
-		if e.Unknown.Name != "" {
-			return refuseAllButRoot("only root can set '%s' config with an unknown part or value: %s", e.Key, e.Message)
-		}
+	if j.Caller.User == user.Root && j.use("/", "Sys.Modify") == nil {
+		return nil
 	}
-	return nil
+	return refuseAllButRoot("only root can set '%s' config with an unknown part or value: %s", added[i].Key, added[i].Message)
 }
 
 // originOf says who wrote the new value of a key.

@@ -210,3 +210,30 @@ func TestWholeConfigurationsAreJudgedByWhatIsNew(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyRootBringsUnknownPartsIntoTheCluster(t *testing.T) {
+	joe := who(newTree(t), []string{"/ VM.Config.Options,VM.Config.HWType"})
+	parse := func(text string) *guest.Config {
+		c, _ := guest.Parse(layout.QEMU, 100, text)
+		return c
+	}
+	for _, c := range []struct {
+		before, after string
+		origin        Origin
+		want          string
+	}{
+		{"", "agent: 1,future=1", FromUpload, "only root"},
+		{"", "vga: future", FromUpload, "only root"},
+		{"", "meta: future=1", FromUpload, "<nil>"},
+		{"", "agent: 1,future=1", FromGuest, "<nil>"},
+		{"agent: 1,future=1", "agent: 0,future=1", FromCaller, "<nil>"},
+		{"vga: future", "vga: std", FromCaller, "<nil>"},
+		{"usb0: host=spice,future=1", "usb0: host=1-1,future=1", FromCaller, "real devices"},
+		{"", "usb0: host=1-1,future=1", FromGuest, "real devices"},
+	} {
+		err := joe.Authorize(Change{Before: parse(c.before), After: parse(c.after), Origin: c.origin})
+		if !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("from %q to %q: got %v, want %s", c.before, c.after, err, c.want)
+		}
+	}
+}

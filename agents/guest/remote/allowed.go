@@ -57,6 +57,9 @@ func (a Admission) Check(c *guest.Config) error {
 		return nil
 	}
 	after := guest.New(a.Kind, a.VMID)
+	if err := a.AuthorizeUnknowns(after, c); err != nil { // those of drives too
+		return err
+	}
 	after.Main = rest
 	return a.Authorize(privilege.Change{After: after, Origin: privilege.FromUpload})
 }

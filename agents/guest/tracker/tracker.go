@@ -178,6 +178,9 @@ func (t Tracker) Update(ctx context.Context, vmid uint32) error {
 	if err == nil && c.Text() != before {
 		updated, err = guest.Update(updated, c)
 	}
+	if err == nil && updated != string(text) && c.Unknowns() != nil { // a clone gets them from its template
+		err = draft.Vouch(t.Files.Tree, []byte(updated))
+	}
 	if err != nil {
 		return err
 	}

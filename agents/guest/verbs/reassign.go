@@ -117,6 +117,7 @@ func attach(c *guest.Config, key string, v guest.Volume) error {
 	value := v.Volume
 	if !strings.HasPrefix(key, "unused") && v.Bus != "unused" {
 		value = v.String()
+		c.Main.Bring(c.Kind, v.Key, value)
 	}
 	if c.Main.Has(key) && inventory.VolumeOf(c.Main.Get(key)) != v.Volume {
 		return fmt.Errorf("target disk key '%s' is already in use for %s '%d'", key, guestkit.Noun(c.Kind), c.VMID)

@@ -94,10 +94,14 @@ func (t Tree) Configured() (map[string]ha.Resource, error) {
 		}
 		r := ha.DefaultResource
 		for _, e := range s.Entries {
-			if set := options[e.Key]; set != nil && !set(&r, e.Value) {
-				mistakes = append(mistakes, fmt.Sprintf("%s: line %d: %s: %s: '%s' is not valid, using the default",
-					Resources, e.Line, sid, e.Key, e.Value))
+			if set := options[e.Key]; set == nil || set(&r, e.Value) {
+				continue
 			}
+			effect := "using the default"
+			if e.Key == "state" { // it may mean that the guest must not run
+				r.Request, effect = ha.WantIgnored, "so HA leaves the guest alone"
+			}
+			mistakes = append(mistakes, fmt.Sprintf("%s: line %d: %s: %s: '%s' is not valid, %s", Resources, e.Line, sid, e.Key, e.Value, effect))
 		}
 		r.Node = home(sid)
 		all[sid] = r

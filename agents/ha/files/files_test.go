@@ -74,10 +74,10 @@ func TestMistakesLeaveTheRest(t *testing.T) {
 	})
 	all, err := tree.Configured()
 	checkMistakes(t, err,
-		"ha/resources.cfg: line 2: vm:100: state: 'asleep' is not valid, using the default",
+		"ha/resources.cfg: line 2: vm:100: state: 'asleep' is not valid, so HA leaves the guest alone",
 		"ha/resources.cfg: line 3: vm:100: max_restart: 'often' is not valid, using the default")
 	want := map[string]ha.Resource{
-		"vm:100": {Node: "n1", Request: ha.WantStarted, MaxRestart: 1, MaxRelocate: 1},
+		"vm:100": {Node: "n1", Request: ha.WantIgnored, MaxRestart: 1, MaxRelocate: 1},
 		"vm:101": {Node: "n1", Request: ha.WantStopped, Failback: true, MaxRestart: 1, MaxRelocate: 1},
 	}
 	if fmt.Sprint(all) != fmt.Sprint(want) {

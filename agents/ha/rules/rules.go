@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 )
@@ -75,7 +76,7 @@ func parseRule(s section.Section) (r Rule, err error) {
 			return r, fmt.Errorf("line %d: %w", e.Line, err)
 		}
 	}
-	return r, nil
+	return r, definitions.HARules.WhyStopped(s)
 }
 
 // parseNodes reads a list of node or node:priority.

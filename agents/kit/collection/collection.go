@@ -261,14 +261,14 @@ func (k Collection) put(file *section.Document, kind string, c *method.Call) err
 			return err
 		}
 	}
-	return k.verify(file, id)
+	return k.verify(file, id, c)
 }
 
 // verify refuses a section that lacks something or means nothing.
-func (k Collection) verify(file *section.Document, id string) error {
+func (k Collection) verify(file *section.Document, id string, c *method.Call) error {
 	parsed := section.Parse(k.Of, k.File, file.String(), true)
 	for _, r := range parsed.Rejected {
-		if r.Section == id {
+		if r.Section == id && c.Has(r.Key) { // the file may keep unknown keys and values
 			return method.BadParameter(map[string]string{r.Key: r.Err})
 		}
 	}

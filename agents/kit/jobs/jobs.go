@@ -40,8 +40,9 @@ type Job struct {
 	// Blocked are the nodes on which the job cannot run, by Kind.Problems. It is set for Kind.Remarks.
 	Blocked []string
 
-	// BadKey names a key of the section that is unknown or has an invalid value, if there is one.
-	BadKey string
+	// BadKey names a key of the section that is unknown or has an unknown part or value, if there is one.
+	BadKey  string
+	Stopped bool // by an unknown value
 
 	// IsExtraRun says that somebody has asked for this run with RequestRun. It is set for Kind.Request.
 	IsExtraRun bool
@@ -191,8 +192,8 @@ func (a *Agent) Desired(v *view.View, _ string) (Wanted, error) {
 		case s.Broken:
 			w.Warnings = append(w.Warnings, "job "+s.ID+" is not run: a required option, such as schedule, is missing or invalid")
 		case known:
-			j := Job{Type: s.Type, ID: s.ID, Values: s.Values}
-			if i := slices.IndexFunc(c.Rejected, func(r section.Rejection) bool { return r.Section == s.ID }); i >= 0 {
+			j := Job{Type: s.Type, ID: s.ID, Values: s.Values, BadKey: s.Unknown, Stopped: s.Stopped}
+			if i := slices.IndexFunc(c.Rejected, func(r section.Rejection) bool { return r.Section == s.ID }); i >= 0 && !s.Stopped {
 				j.BadKey = fmt.Sprintf("%s: the key '%s' is unknown or has an invalid value", c.Rejected[i].Context, c.Rejected[i].Key)
 			}
 			w.Jobs = append(w.Jobs, j)
@@ -272,7 +273,7 @@ func (a *Agent) Plan(w Wanted, s Seen) (plan []Action) {
 }
 
 // isHeldBack reports whether a job does not run because of a misspelt key.
-func (a *Agent) isHeldBack(j Job) bool { return j.BadKey != "" && a.Kinds[j.Type].Deletes }
+func (a *Agent) isHeldBack(j Job) bool { return j.Stopped || j.BadKey != "" && a.Kinds[j.Type].Deletes }
 
 // next is when a job is due. What was missed while the agent did not run counts only for
 // jobs that ask for it.

@@ -201,6 +201,14 @@ func (m *Method) Accept(c *Call) error {
 			values[name] = parts[0]
 		}
 	}
+	for name, value := range values {
+		if rule := m.Keys[name]; rule != nil && m.HasPart != nil {
+			isNew := func(u schema.Unknown) bool { return !u.IsPart || !m.HasPart(c, u.Text) }
+			if !slices.ContainsFunc(rule.Unknowns(value), isNew) {
+				values[name] = rule.WithoutUnknownParts(value)
+			}
+		}
+	}
 	if wrong := m.Keys.Refusals(values); len(wrong) > 0 {
 		return BadParameter(wrong)
 	}

@@ -41,6 +41,10 @@ type Method struct {
 	// TakesEmpty says that Do gets all empty values, and takes them for "not set": see ResolveEmpty.
 	TakesEmpty bool
 
+	// HasPart reports whether the object of a call has an unknown part already, such as "future=1".
+	// Clients send it back with the rest of its setting, so it is accepted. It may be nil.
+	HasPart func(c *Call, part string) bool
+
 	Do func(context.Context, *Call) (any, error)
 
 	// Below is the key by which the answer names what there is below the path.

@@ -71,7 +71,7 @@ func parseJobs(text string) (jobs Jobs) {
 		}
 		j.Verify = days * 24 * 60 * 60
 		switch pair := guest + " " + j.Target; {
-		case s.Broken || !ok || s.Type != "local":
+		case !s.IsUsable() || !ok || s.Type != "local":
 			jobs.Problems[s.ID] = fmt.Sprintf("job %s is not run: its section is invalid or lacks a target", s.ID)
 		case first[pair] != "":
 			jobs.Problems[s.ID] = fmt.Sprintf("job %s is not run: job %s already replicates guest %s to node %s", s.ID, first[pair], guest, j.Target)

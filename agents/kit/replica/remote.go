@@ -85,7 +85,7 @@ func parseRemoteJobs(text string) RemoteJobs {
 			vmid = 0
 		}
 		// The defaults of these two keys could let the guest start although it was failed over.
-		if s.Broken || !ok || s.Type != "guest" || isRejected("target-vmid") || isRejected("unreachable") {
+		if !s.IsUsable() || !ok || s.Type != "guest" || isRejected("target-vmid") || isRejected("unreachable") {
 			jobs.invalid[vmid] = true
 			jobs.Problems = append(jobs.Problems, fmt.Sprintf("job %s is not run: its section is invalid or lacks a remote", s.ID))
 			continue

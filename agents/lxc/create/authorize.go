@@ -32,7 +32,7 @@ func (m Maker) authorize(ctx context.Context, c *method.Call, vmid uint32, param
 	if err := j.Template(name); err != nil {
 		return err
 	}
-	w := work{Work: verbs.Work{Job: m.At.Job(vmid, a.Params, &task.Log{})}}
+	w := work{Work: verbs.Work{Job: m.At.Job(vmid, a.Params, &task.Log{}).ForUser()}}
 	change := privilege.Change{Before: replaced, Given: slices.Collect(maps.Keys(a.Wanted()))}
 	var from origin
 	if w.restores() {
@@ -78,7 +78,7 @@ func (w work) openBackup(ctx context.Context) (b loadedBackup, err error) {
 	b.digest = job.BackupDigest(settings, firewall)
 	if err = cmp.Or(err, w.CheckAuthorized(settings, firewall)); err == nil {
 		override := func(key string) string { return "the option --" + key }
-		b.files, err = backuptext.Restore{Kind: layout.LXC, VMID: w.VMID, Options: w.Params, Override: override}.Check(settings, firewall)
+		b.files, err = backuptext.Restore{Kind: layout.LXC, VMID: w.VMID, Options: w.Params, IsForUser: w.IsForUser(), Override: override}.Check(settings, firewall)
 	}
 	if err != nil {
 		b.Close()

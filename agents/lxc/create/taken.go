@@ -19,6 +19,9 @@ import (
 // takeOver adds the settings of a backup to those that were given.
 func (w work) takeOver(ctx context.Context, text string, s *guest.Section) error {
 	old, _ := guest.Parse(layout.LXC, w.VMID, text)
+	for _, key := range old.Main.Keys() {
+		s.Bring(layout.LXC, key, old.Main.Get(key))
+	}
 	if err := w.takeOverVolumes(ctx, old.Main, s); err != nil {
 		return err
 	}

@@ -60,7 +60,7 @@ func (d domain) parseWish(text []byte) (wish, error) {
 		if s.Key != "acme" && !strings.HasPrefix(s.Key, "acmedomain") || definitions.Node[s.Key] == nil {
 			continue
 		}
-		v, err := definitions.Node[s.Key].Format.Keys.Parse(s.Value)
+		v, err := definitions.Node[s.Key].Format.Keys.Read(s.Value)
 		if err != nil {
 			return w, fmt.Errorf("nodes/%s/config: %s: %w", d.Node, s.Key, err)
 		}

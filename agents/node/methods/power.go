@@ -62,7 +62,7 @@ func (d domain) wake(_ context.Context, c *method.Call) (any, error) {
 		return nil, err
 	}
 	value, _ := settings.Parse(string(text)).Get("wakeonlan")
-	how, err := definitions.Node["wakeonlan"].Format.Keys.Parse(value)
+	how, err := definitions.Node["wakeonlan"].Format.Keys.Read(value)
 	if err != nil || how["mac"] == "" {
 		return nil, &method.Refusal{Status: http.StatusInternalServerError, Text: fmt.Sprintf("No wake on LAN MAC address defined for '%s'!", node)}
 	}

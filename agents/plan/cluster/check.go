@@ -47,7 +47,7 @@ func checkTexts(r *plan.Result, tree *view.View, files plan.Files) {
 		if files[path] == nil {
 			continue
 		}
-		refused, warnings := format.Check(path, files[path])
+		refused, warnings := format.CheckSave(tree, path, files[path])
 		if g, isGuest := layout.GuestOf(path); isGuest {
 			other := saved[g.VMID]
 			if exists, _ := tree.Exists(path); !exists && other == "" {

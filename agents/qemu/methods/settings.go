@@ -17,7 +17,7 @@ import (
 func (d domain) settings() []method.Method {
 	disks := method.On("/vms/{vmid}", "VM.Config.Disk")
 	return []method.Method{
-		{At: "POST" + one + "/config", Text: "Change the configuration of a VM asynchronously, in a task.", Needs: guests.Changers(layout.QEMU), Do: d.About(setLater), TakesEmpty: true,
+		{At: "POST" + one + "/config", Text: "Change the configuration of a VM asynchronously, in a task.", Needs: guests.Changers(layout.QEMU), Do: d.About(setLater), TakesEmpty: true, HasPart: d.HasPart,
 			Keys: tasks.Parameters(verbs.Configure).With(schema.Keys{
 				"background_delay":       schema.Integer().Min(1).Max(30).Help("Seconds to wait for the task to finish before returning its ID."),
 				"import-working-storage": tasks.WorkingStorage(),

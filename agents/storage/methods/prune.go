@@ -68,7 +68,7 @@ func (d domain) decide(ctx context.Context, values map[string]string, kind strin
 	if err != nil {
 		return nil, err
 	}
-	rule := cmp.Or(values[keyKeep], s.Value(keyKeep))
+	rule := cmp.Or(values[keyKeep], s.Retention())
 	if rule == "" {
 		return nil, fmt.Errorf("no prune-backups options configured for storage '%s'", id)
 	}

@@ -69,6 +69,8 @@ func (p Node) retention(c *cli.Call) (storage.Retention, error) {
 	switch {
 	case len(keep) > 0: // without a positive number, everything is kept
 		return keep, keep.Check()
+	case s.Unknown != "":
+		return nil, fmt.Errorf("the retention settings of storage '%s' cannot be used: %s", s.ID, s.Unknown)
 	case s.Value("prune-backups") == "":
 		return nil, fmt.Errorf("no prune-backups options configured for storage '%s'", s.ID)
 	}

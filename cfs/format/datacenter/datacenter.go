@@ -27,12 +27,13 @@ func (c Config) Get(key string) string {
 func (c Config) IsTrue(key string) bool { return schema.IsTrue(c.Get(key), false) }
 
 // Values returns the parts of a value such as "secure,network=10.0.0.0/24".
-// Booleans are "0" and "1".
+// Booleans are "0" and "1". Unknown parts and values are left out, so that the other parts still apply.
 func (c Config) Values(key string) schema.Values {
 	p, value := definitions.Datacenter[key], c.Get(key)
 	if p == nil || p.Format.Keys == nil || value == "" {
 		return nil
 	}
-	values, _ := p.Format.Keys.Parse(value)
+	values, _ := p.Format.Keys.Read(value) // the status names an unknown value
+	delete(values, schema.Unread)
 	return values
 }

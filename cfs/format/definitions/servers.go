@@ -58,7 +58,8 @@ var CPUModels = &section.Definition{
 
 // ACMEPlugins is priv/acme/plugins.cfg.
 var ACMEPlugins = &section.Definition{
-	ID: named("pve-configid"),
+	NeverStops: true,
+	ID:         named("pve-configid"),
 	Base: schema.Keys{
 		"api":              matches("[a-z0-9_]+").Help("DNS provider's API through which the ACME challenge record is created."),
 		"data":             text().Secret().Help("Credentials for the DNS provider's API: lines of NAME=VALUE, in base64."),

@@ -25,7 +25,7 @@ func (p *Problem) Error() string { return p.Full }
 
 // IsTolerated reports whether a newer release may have written the line, so that the guest can be
 // listed, edited and backed up with it.
-func (p *Problem) IsTolerated() bool { return p.Unknown || p.Place.Unknown.Name != "" }
+func (p *Problem) IsTolerated() bool { return p.Unknown || p.Place.IsUnknown() }
 
 // Warning returns what a guest's status says of the problem.
 func (p *Problem) Warning() string {

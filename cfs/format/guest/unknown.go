@@ -3,6 +3,7 @@ package guest
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -60,6 +61,7 @@ func (u Unknown) refusal(kind layout.Kind, at text.Error) text.Error {
 	}
 	at.Key = u.Key
 	at = u.Refusal(at, class, u.effect())
+	at.Unknown.Stops = u.StopsStart
 	if at.Message = u.Err.Reason; u.Err.Key != "" {
 		at.Message = u.Err.Key + ": " + at.Message
 	}
@@ -134,10 +136,14 @@ func BareVolume(value string) string {
 }
 
 // Bring lets a section be saved with the unknown parts and values of a line that moves into it from
-// another guest. Key is the one that the line had there.
+// another guest or a backup. Key is the one that the line had there.
 func (s *Section) Bring(kind layout.Kind, key, value string) {
+	rule := FileKeys(kind)[key]
+	if rule == nil {
+		return
+	}
 	s.brought = slices.Clip(s.brought) // clones share it
-	for _, u := range unknownsOf(FileKeys(kind)[key], key, value) {
+	for _, u := range unknownsOf(rule, key, value) {
 		s.brought = append(s.brought, u.refusal(kind, text.Error{}))
 	}
 }
@@ -145,14 +151,15 @@ func (s *Section) Bring(kind layout.Kind, key, value string) {
 // Stock counts the unknown parts and values with which the sections of a configuration were read, in
 // whichever file, and those that were brought into them. A save of c that has no others adds none.
 func (c *Config) Stock() schema.Stock {
-	var all []text.Error
-	for _, name := range c.sections() {
-		for _, e := range c.section(name).brought {
-			e.Unknown.Scope = name.header(c.Kind)
-			all = append(all, e)
+	stock := schema.Stock{}
+	for _, s := range append(slices.Collect(maps.Values(c.Snapshots)), c.Main, c.Pending) {
+		brought := slices.Clone(s.brought)
+		for i := range brought {
+			brought[i].Unknown.Scope = "" // those that were brought count with those that were read
 		}
+		stock.Merge(schema.StockOf(brought))
 	}
-	return schema.StockOf(all)
+	return stock
 }
 
 // StockOf counts the unknown parts and values that a save over content may have.

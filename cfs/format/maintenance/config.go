@@ -82,6 +82,7 @@ func Parse(content string) (c Config) {
 		switch {
 		case s.Type == DrainType:
 			c.Drained = append(c.Drained, s.ID)
+		case s.Stopped:
 		case s.Type == PolicyType:
 			c.Policies = append(c.Policies, Policy{VMIDs: schema.SplitList(value("vmid")), Tags: schema.SplitList(value("tag")), Pool: value("pool"),
 				OnDrain: value("on-drain"), Balance: value("balance")})

@@ -33,9 +33,9 @@ func Parts(rule *schema.Property, base, current, wanted string, winner Side) (me
 }
 
 func mergeOptions(keys schema.Keys, baseText, currentText, wantedText string, winner Side) (merged string, isConflict bool) {
-	base, e1 := keys.Parse(baseText)
-	current, e2 := keys.Parse(currentText)
-	wanted, e3 := keys.Parse(wantedText)
+	base, e1 := keys.Read(baseText)
+	current, e2 := keys.Read(currentText)
+	wanted, e3 := keys.Read(wantedText)
 	if e1 != nil || e2 != nil || e3 != nil {
 		return "", true
 	}
@@ -49,7 +49,7 @@ func mergeOptions(keys schema.Keys, baseText, currentText, wantedText string, wi
 		}
 	}
 	maps.DeleteFunc(current, func(_, value string) bool { return value == "" })
-	if _, err := keys.Parse(keys.Print(current)); err != nil {
+	if _, err := keys.Read(keys.Print(current)); err != nil {
 		return "", true
 	}
 	return keys.Print(current), isConflict

@@ -10,7 +10,7 @@ type Stock map[string]int
 func StockOf(refused []text.Error) Stock {
 	stock, counts := Stock{}, map[[2]string]int{}
 	for _, e := range refused {
-		if u := e.Unknown; u.Name != "" {
+		if u := e.Unknown; e.IsUnknown() {
 			counts[[2]string{u.Scope, u.Name}]++
 			stock[u.Name] = max(stock[u.Name], counts[[2]string{u.Scope, u.Name}])
 		}
@@ -32,7 +32,7 @@ func (s Stock) Excuse(refused []text.Error) (standing, warnings []text.Error) {
 	for _, e := range refused {
 		u := e.Unknown
 		counts[[2]string{u.Scope, u.Name}]++
-		if u.Name != "" && counts[[2]string{u.Scope, u.Name}] <= s[u.Name] {
+		if e.IsUnknown() && counts[[2]string{u.Scope, u.Name}] <= s[u.Name] {
 			warnings = append(warnings, e.AsKept())
 		} else {
 			standing = append(standing, e)
@@ -49,6 +49,6 @@ func (u Unknown) Refusal(at text.Error, class, effect string) text.Error {
 	if u.Err.Key != "" && u.Err.Column == 0 { // a part is missing, whatever the others say
 		name = u.Err.Key
 	}
-	at.Unknown.Name, at.Unknown.Warning = class+": "+name, u.String()+" "+effect
+	at.Unknown.Name, at.Unknown.Warning, at.Unknown.Stops = class+": "+name, u.String()+" "+effect, u.Stops()
 	return at
 }

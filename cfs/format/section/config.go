@@ -27,7 +27,15 @@ type Parsed struct {
 	Order    int // position in the file, from 1
 	Values   map[string][]string
 	Broken   bool // a required key is missing or a value is unsafe: the section has no value
+
+	// Unknown names a line with an unknown part or value, and is "" if there is none. Such a section
+	// must not delete, prune or grant anything. Values lacks the unknown parts.
+	Unknown string
+	Stopped bool // it has an unknown value, so it must have no effect at all
 }
+
+// IsUsable reports whether the section may take effect.
+func (s Parsed) IsUsable() bool { return !s.Broken && !s.Stopped }
 
 // A Rejection is a value that was left out.
 type Rejection struct {
@@ -109,10 +117,27 @@ func (p *parser) property(e Entry) {
 		p.current.Values[e.Key] = append(p.current.Values[e.Key], e.Value)
 		return
 	}
-	if err := p.take(e); err != nil {
+	err := p.take(e)
+	if err != nil && p.noteUnknowns(e) {
+		rule, _ := p.d.Property(p.current.Type, e.Key)
+		e.Value = rule.WithoutUnknownParts(e.Value)
+		err = p.take(e)
+	}
+	if err != nil {
 		p.warn(" (section '%s') - unable to parse value of '%s': %s", p.current.ID, e.Key, err)
 		p.c.Rejected = append(p.c.Rejected, Rejection{p.context(), p.current.ID, e.Key, err.Error() + "\n"})
 	}
+}
+
+// noteUnknowns notes the unknown parts and values of a line, and reports whether it has unknown parts.
+func (p *parser) noteUnknowns(e Entry) (hasParts bool) {
+	for _, u := range p.d.unknowns(p.current.Type, e) {
+		if !p.current.Stopped {
+			p.current.Unknown = fmt.Sprintf("%s line %d: %s: %s", p.file, e.Line, e.Key, u)
+		}
+		p.current.Stopped, hasParts = p.current.Stopped || p.d.stops(u), hasParts || u.IsPart
+	}
+	return hasParts
 }
 
 func (p *parser) take(e Entry) error {

@@ -21,6 +21,9 @@ type Definition struct {
 	Bare      string           // type of sections whose header is only an id
 	ID        *schema.Property // what an id may be; nil for anything
 	IDsByType bool             // sections of different types may have the same id
+
+	// NeverStops says that the file's reader goes on with a section that has an unknown value.
+	NeverStops bool
 }
 
 // A Type is one kind of section.
@@ -194,8 +197,7 @@ func (d *Definition) value(kind, key, value string, given bool) (string, error) 
 	if words := d.Types[kind].Words[key]; words != nil {
 		for _, word := range schema.SplitList(value) {
 			if !slices.Contains(words, word) {
-				reason := fmt.Sprintf("'%s' is not supported by type '%s'; expected some of %s", word, kind, strings.Join(words, ", "))
-				return "", &schema.Error{Message: reason, Reason: reason}
+				return "", unsupportedWord(kind, word, words)
 			}
 		}
 	}

@@ -116,11 +116,14 @@ func (r *Reader) property(l text.Line, e Entry) {
 		return
 	}
 	if _, err := r.d.value(kind, e.Key, e.Value, e.Column > 0); err != nil {
-		column := e.Column
-		if column == 0 {
-			column = e.KeyColumn
+		at := r.at(l.Number, cmp.Or(e.Column, e.KeyColumn), e.Key, "")
+		unknowns := r.d.unknowns(kind, e)
+		for _, u := range unknowns {
+			r.refuse(r.d.refusal(u, at))
 		}
-		r.refuse(schema.Place(err, r.at(l.Number, column, e.Key, "")))
+		if unknowns == nil {
+			r.refuse(schema.Place(err, at))
+		}
 	} else {
 		r.places[e.Key] = r.at(l.Number, e.Column, e.Key, "")
 	}
@@ -145,6 +148,7 @@ func (r *Reader) finish() {
 	key, err := r.d.check(r.current.Type, r.values)
 	if place, isAllowed := r.places[key]; err != nil && isAllowed {
 		place.Message = err.Error()
+		place.Unknown = text.Unknown{Name: key + ": " + place.Message, Warning: place.Message + "; this stops the section", Stops: true}
 		r.refuse(place)
 	}
 }

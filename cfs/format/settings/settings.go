@@ -183,13 +183,20 @@ func (r *Reader) Line(l text.Line) {
 		for _, at.Message = range noeffect.Warnings(r.file, s.Key, s.Value) {
 			r.warnings = append(r.warnings, at)
 		}
-		at.Message = ""
-		if err := p.Check(s.Value); err != nil {
-			at.Column = s.Column
-			r.problems = append(r.problems, schema.Place(err, at))
+		at.Column, at.Message = s.Column, ""
+		for _, u := range p.Unknowns(s.Value) {
+			r.problems = append(r.problems, u.Refusal(at, strings.TrimRight(s.Key, "0123456789"), effectOf(u)))
 		}
 	}
 	r.seen[s.Key] = l.Number
+}
+
+// effectOf says what u does to its setting.
+func effectOf(u schema.Unknown) string {
+	if u.Stops() {
+		return "has no effect, and its setting may not work: change or delete it"
+	}
+	return "has no effect; while it is there, this setting grants nothing"
 }
 
 // mayBeEmpty reports whether nothing is a value, as it is for free text.

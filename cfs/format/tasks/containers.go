@@ -62,7 +62,7 @@ func containerCreateTypes() []Type {
 func containerChangeTypes() []Type {
 	volumes := Drives(layout.LXC, "unused")
 	return []Type{
-		{Name: "vzconfig", Text: "Change the configuration of a container.", UndoneBy: "vzconfig", Keys: changeKeys(layout.LXC), Extra: fromFile()},
+		{Name: "vzconfig", Text: "Change the configuration of a container.", UndoneBy: "vzconfig", TakesUnknownParts: true, Keys: changeKeys(layout.LXC), Extra: fromFile()},
 		{Name: "move_volume", Access: Exclusive, Text: "Move a volume of a stopped container to another storage or container.", UndoneBy: "move_volume",
 			Keys: schema.Keys{
 				"volume":        schema.Choice(volumes...).Must().Help("Configuration key of the volume, such as rootfs or mp0."),

@@ -151,6 +151,9 @@ func (t Type) checkSetting(keys schema.Keys, s Setting) (problem text.Error, wro
 			values = strings.Split(s.Value, "\n")
 		}
 		for _, value := range values {
+			if t.TakesUnknownParts {
+				value = rule.WithoutUnknownParts(value)
+			}
 			if err := rule.Check(value); err != nil {
 				problem.Column = len(s.Key) + len(": ") + 1
 				return schema.Place(err, problem), true

@@ -39,6 +39,8 @@ type Type struct {
 	// FromJob is a key that marks the others as copies of a section of jobs.cfg. They are not
 	// checked, because that file keeps options that this release does not know.
 	FromJob string
+	// TakesUnknownParts leaves unknown parts of settings to the save of the guest's file, which may have them.
+	TakesUnknownParts bool
 	// Internal types are one half of a conversation between programs, and useless alone.
 	Internal bool
 }

@@ -118,7 +118,7 @@ func vmCreateTypes() []Type {
 func vmChangeTypes() []Type {
 	drives := Drives(layout.QEMU, "unused")
 	return []Type{
-		{Name: "qmconfig", Text: "Change the configuration of a VM.", UndoneBy: "qmconfig",
+		{Name: "qmconfig", Text: "Change the configuration of a VM.", UndoneBy: "qmconfig", TakesUnknownParts: true,
 			Keys:  changeKeys(layout.QEMU).With(schema.Keys{"skiplock": SkipLock(), "force": schema.Bool().Needs("delete").Help("With delete: delete the disks' data instead of keeping them as unused disks.")}),
 			Extra: fromFile().With(schema.Keys{"import-working-storage": WorkingStorage(), "bwlimit": bandwidth(layout.QEMU)})},
 		{Name: "qmmove", Access: Exclusive, Text: "Move a disk to another storage or format, or to another VM.", UndoneBy: "qmmove", Keys: schema.Keys{

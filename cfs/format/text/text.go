@@ -22,7 +22,11 @@ type Unknown struct {
 	Name    string // the same wherever its line moves
 	Scope   string // the section, in a file whose sections are copies of each other
 	Warning string // what is said of a file that has it
+	Stops   bool   // it stops the start of its guest, its section, or its setting
 }
+
+// IsUnknown reports whether e refuses something that a file may keep if it has it already.
+func (e Error) IsUnknown() bool { return e.Unknown.Name != "" }
 
 // AsKept returns what is said of a file that has the cause of e already.
 func (e Error) AsKept() Error {

@@ -204,7 +204,7 @@ func (r Record) without(lost func(Grant) bool) (left []entry, changed bool) {
 		}
 		same := slices.IndexFunc(left, func(e entry) bool { return e.fields[3] == strings.Join(rest, ",") })
 		if same < 0 {
-			left = append(left, entry{"acl", []string{r.Field(0), r.Field(1), who, strings.Join(rest, ",")}})
+			left = append(left, entry{"acl", append([]string{r.Field(0), r.Field(1), who, strings.Join(rest, ",")}, r.extraFields()...)})
 		} else {
 			left[same].fields[2] += "," + who
 		}

@@ -112,10 +112,13 @@ func (r *Reader) errorAt(rec Record, field int, message string) text.Error {
 	return text.Error{File: r.file, Line: rec.Line, Column: rec.column(field), Key: rec.Kind, Message: message}
 }
 
-// refuse notes a mistake: why a save is refused, and the warning it is in a Config.
+// refuse notes something that is ignored: why a save may not add it, and the warning it is in a Config.
+// A file may keep it, because a newer release may have written it.
 func (r *Reader) refuse(rec Record, field int, reason, warning string, args ...any) {
-	r.refused = append(r.refused, r.errorAt(rec, field, reason))
-	r.c.Warnings = append(r.c.Warnings, "user config - "+fmt.Sprintf(warning, args...))
+	e, ignored := r.errorAt(rec, field, reason), fmt.Sprintf(warning, args...)
+	e.Unknown = text.Unknown{Name: ignored, Warning: ignored}
+	r.refused = append(r.refused, e)
+	r.c.Warnings = append(r.c.Warnings, "user config - "+ignored)
 }
 
 // doubt notes what may be right elsewhere, or soon.
@@ -357,6 +360,18 @@ func NormalizePath(p string) (string, bool) {
 // IsObjectPath reports whether a normalized path has a form on which permissions are checked.
 func IsObjectPath(p string) bool { return objectPaths.MatchString(p) }
 
+// aclFields are propagate, the path, the members and the roles.
+const aclFields = 4
+
+// extraFields returns the fields after the roles of an ACL entry, without empty ones at the end.
+func (r Record) extraFields() []string {
+	extra := r.Fields[min(aclFields, len(r.Fields)):]
+	for len(extra) > 0 && extra[len(extra)-1] == "" {
+		extra = extra[:len(extra)-1]
+	}
+	return extra
+}
+
 func (r *Reader) acl(rec Record) {
 	where, ok := NormalizePath(rec.Field(1))
 	if !ok {
@@ -371,10 +386,16 @@ func (r *Reader) acl(rec Record) {
 		r.warn(rec, 1, "no permission is checked on '%s', so this entry has no effect; expected a path such as /vms/100", where)
 	}
 	propagate := r.boolean(rec, 0, "propagate", truthy)
+	extra := strings.Join(rec.extraFields(), ":")
+	isRestricted := extra != "" && extra[0] != '#'
+	if isRestricted {
+		r.refuse(rec, aclFields, "expected nothing after the roles", "unknown part '%s' has no effect; while it is there, this entry grants nothing", extra)
+	}
 	for _, role := range schema.SplitList(rec.Field(3)) {
 		switch {
 		case !groupForm.MatchString(role):
 			r.refuse(rec, 3, "'"+role+"' is not a role name", "ignore invalid role name '%s' in acl", role)
+		case isRestricted && role != NoAccess: // the unknown part may limit the grant
 		case !r.c.HasRole(role):
 			r.doubt(rec, 3, "ignore invalid acl role '%s'", role)
 		default:

@@ -54,5 +54,13 @@ func IsName(name string) bool {
 	return name != "" && len(name) <= MaxName && strings.Trim(name, allowed) == ""
 }
 
+// MountOf returns the tree itself, also for a directory that stands for it in a method's transaction.
+func MountOf(tree string) string {
+	if IsOfMethod(tree) {
+		return filepath.Dir(filepath.Dir(tree))
+	}
+	return tree
+}
+
 // IsOfMethod reports whether a directory that stands for the tree is the transaction of a built-in method.
 func IsOfMethod(tree string) bool { return filepath.Base(filepath.Dir(tree)) == Methods }

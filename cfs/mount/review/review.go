@@ -9,6 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"etcpve/cfs/format"
+	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/mount/virtual"
 )
@@ -25,7 +27,9 @@ type Checker interface {
 
 // A Reviewer decides on the saves of a node.
 type Reviewer struct {
-	Check    func(path string) Checker // for the file at path; nil lets everything pass
+	Check    func(path string) Checker      // for the file at path; nil lets everything pass
+	Stock    func(path string) schema.Stock // the unknown parts and values that a save may keep; nil for none
+	Vouched  *Vouched
 	Rejected *virtual.Rejected
 	Log      *slog.Logger
 	Now      func() time.Time
@@ -77,7 +81,7 @@ func (j Reviewer) decide(path string, uid uint32, refused, warnings []text.Error
 func (j Reviewer) Rename(from, to string, content []byte) (refused []text.Error) {
 	refused, warnings := j.ask(to, content)
 	if len(refused) > 0 {
-		if before, _ := j.ask(from, content); len(before) > 0 {
+		if before, _ := j.check(from, content); len(before) > 0 {
 			return nil
 		}
 	}
@@ -97,7 +101,28 @@ func (j Reviewer) Refuse(path string, uid uint32, reasons []text.Error) error {
 	return ErrRefused
 }
 
+// ask returns the verdict on a save.
 func (j Reviewer) ask(path string, content []byte) (refused, warnings []text.Error) {
+	refused, warnings = j.check(path, content)
+	refused, kept := j.excuse(path, content, refused)
+	return refused, append(warnings, kept...)
+}
+
+// excuse turns into warnings the refusals for unknown parts and values that a save does not add.
+// Content is nil while the file is still being written.
+func (j Reviewer) excuse(path string, content []byte, refused []text.Error) (standing, kept []text.Error) {
+	switch {
+	case !format.HasUnknown(refused):
+	case content != nil && j.Vouched.Has(content):
+		return schema.StockOf(refused).Excuse(refused)
+	case j.Stock != nil:
+		return j.Stock(path).Excuse(refused)
+	}
+	return refused, nil
+}
+
+// check returns what the format says of a content by itself.
+func (j Reviewer) check(path string, content []byte) (refused, warnings []text.Error) {
 	if j.Check == nil {
 		return nil, nil
 	}
@@ -134,7 +159,8 @@ func (l *Lines) Write(j Reviewer, path string, before []byte, off uint64, part [
 		return nil
 	}
 	l.fed += uint64(len(part))
-	return j.feed(l.checker, part)
+	refused, _ = j.excuse(path, nil, j.feed(l.checker, part))
+	return refused
 }
 
 // Stop says that the content was changed by other means than a write.
@@ -149,5 +175,6 @@ func (l *Lines) Save(j Reviewer, path string, content []byte, uid uint32) error 
 		return j.Save(path, content, uid)
 	}
 	refused, warnings := seen.checker.End()
-	return j.decide(path, uid, refused, warnings)
+	refused, kept := j.excuse(path, content, refused)
+	return j.decide(path, uid, refused, append(warnings, kept...))
 }

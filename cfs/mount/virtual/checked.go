@@ -222,12 +222,24 @@ func statusLines(document []byte, f refs.Findings, formatWarnings []text.Error) 
 		lines = append(lines, report.Line{Key: "warning", Value: e.Error()})
 	}
 	for _, e := range formatWarnings[:min(len(formatWarnings), mostWarnings)] {
+		if e.IsUnknown() {
+			lines = append(lines, unknownLine(e.AsKept()))
+			continue
+		}
 		sameLine := func(other text.Error) bool { return other.File == e.File && other.Line == e.Line }
 		if !bytes.Contains(document, []byte(e.Message)) && !slices.ContainsFunc(f.Blocking, sameLine) && !slices.ContainsFunc(f.Warnings, sameLine) {
 			lines = append(lines, report.Line{Key: "warning", Value: e.Error()})
 		}
 	}
 	return lines
+}
+
+// unknownLine returns the line for an unknown part or value. A file with a stopped section is not applied.
+func unknownLine(e text.Error) report.Line {
+	if e.Unknown.Stops {
+		return report.Line{Key: "pending", Value: e.Error()}
+	}
+	return report.Line{Key: "warning", Value: e.Error()}
 }
 
 // Stat finds the status at path, or the directory of the tree.

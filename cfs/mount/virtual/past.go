@@ -185,3 +185,22 @@ func userName(uid uint32) string {
 	}
 	return id
 }
+
+// LastContent returns the latest content of a file that was not empty, or "" if the history has none.
+func LastContent(h History, path string) string {
+	upTo := uint64(math.MaxUint64)
+	for range versionsAsked {
+		v, ok, err := h.Last(path, upTo)
+		if err != nil || !ok {
+			break
+		}
+		if content, _ := h.Content(path, v.Index); len(content) > 0 { // a removal has none
+			return string(content)
+		}
+		if v.Index == 0 {
+			break
+		}
+		upTo = v.Index - 1
+	}
+	return ""
+}

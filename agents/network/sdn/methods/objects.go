@@ -190,8 +190,10 @@ func (d domain) locked(edit change) func(context.Context, *method.Call) (any, er
 }
 
 // checkSyntax finds what the mount would refuse, so that the error can name the parameter.
-func checkSyntax(path string, _, after []byte) error {
-	if refused, _ := format.Check(path[strings.LastIndex(path, "sdn/"):], after); refused != nil {
+func checkSyntax(path string, before, after []byte) error {
+	path = path[strings.LastIndex(path, "sdn/"):]
+	refused, _ := format.Check(path, after)
+	if refused, _ = format.StockOf(path, string(before)).Excuse(refused); refused != nil {
 		return &refs.RefusedError{Problems: refused}
 	}
 	return nil

@@ -159,3 +159,27 @@ func withOption(config, option, value string) string {
 	parts[option] = option + "=" + value
 	return config[:at] + strings.Join(slices.Sorted(maps.Values(parts)), ",")
 }
+
+func TestAnUnknownPartChangesNothingOfAStart(t *testing.T) {
+	host, volume := plain()
+	host.KVM, host.QEMU, host.Encryption = true, cmdline.Version{Major: 10}, confidential.Encryption{SEV: true, ES: true, SNP: true, TDX: true}
+	outcome := func(config string) string {
+		command, err := build(host, volume, config)
+		tpm := command.TPM
+		command.TPM = nil
+		return fmt.Sprintf("%+v %+v %v", command, tpm, err)
+	}
+	for key, configs := range contexts {
+		for _, config := range configs {
+			// Other keys know some of these parts, and may share their code.
+			for _, part := range []string{"future", "ssd", "iothread", "ro", "queues"} {
+				if guest.Keys(kinds.QEMU)[key].Format.Keys[part] != nil || strings.HasSuffix(config, " ") {
+					continue
+				}
+				if got, want := outcome(config+","+part+"=1"), outcome(config); got != want {
+					t.Errorf("%q with %s=1:\ngot  %s\nwant %s", config, part, got, want)
+				}
+			}
+		}
+	}
+}

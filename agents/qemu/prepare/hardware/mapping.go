@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"etcpve/agents/qemu/machine/cmdline"
+	"etcpve/cfs/format"
 	"etcpve/cfs/format/property"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
@@ -36,6 +37,11 @@ func (m Mappings) lookup(kind, id string) (here []entry, props map[string]string
 	}
 	props = map[string]string{}
 	s, found := section.ParseDocument(string(content), kind).Section(id)
+	if d, isKnown := format.Sectioned(name); isKnown {
+		if err := d.WhyStopped(s); err != nil {
+			return nil, nil, fmt.Errorf("mapping '%s' cannot be used: %s: %w", id, name, err)
+		}
+	}
 	for _, e := range s.Entries {
 		if e.Key != "map" {
 			props[e.Key] = cmp.Or(e.Value, "1") // a key alone says yes

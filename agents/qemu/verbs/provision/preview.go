@@ -20,6 +20,7 @@ type Preview struct {
 
 // PreviewRestore reads the backup of a restore, and changes nothing.
 func (j Work) PreviewRestore(ctx context.Context) (Preview, error) {
+	j.Job = j.ForUser()
 	a, err := j.openArchive(ctx)
 	if err != nil {
 		return Preview{}, err

@@ -17,6 +17,7 @@ import (
 	"etcpve/agents/plan"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/merge"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/draft"
 )
 
@@ -149,7 +150,7 @@ func (s *Session) editUntilSaved(ctx context.Context) (isSaved bool, err error) 
 // save saves a text, or returns it with an objection. It has others' changes merged into it by then.
 func (s *Session) save(ctx context.Context, text string) (string, *objection, error) {
 	for ctx.Err() == nil {
-		if problems, _ := format.Check(s.file.path, []byte(text)); len(problems) > 0 {
+		if problems, _ := format.CheckSave(view.Dir(s.Tree), s.file.path, []byte(text)); len(problems) > 0 {
 			return text, &objection{ErrRefused, notesOf(problems)}, nil
 		}
 		current, err := s.file.readAgain(s.base)
