@@ -20,7 +20,7 @@ func (n *scene) rawArchive(config, firewall string, mebibytes int) string {
 
 func TestAnInvalidDiskLineIsRefusedFirstAndCanBeOverridden(t *testing.T) {
 	n := newNode(t)
-	archive := n.rawArchive("name: my_vm\nscsi0: local:7/vm-7-disk-0.raw,cache=fast\n", "", 1)
+	archive := n.rawArchive("name my_vm\nscsi0 local:7/vm-7-disk-0.raw\n", "", 1)
 	for _, more := range [][]string{nil, {"live-restore", "1"}, {"scsi0", "other:0"}, {"scsi0", "local:1"}} {
 		log, err := n.task(Restore, 100, append(more, "archive", archive)...)
 		if err == nil || !strings.Contains(err.Error(), "--scsi0 local:0") || strings.Contains(log, "created disk") {
