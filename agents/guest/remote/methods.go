@@ -29,6 +29,11 @@ func Method(d guests.Domain) method.Method {
 // sendAway moves a guest to another cluster. The task reads where that is from a file of
 // root's, and removes it.
 func sendAway(ctx context.Context, a *guests.Asked) (answer any, failure error) {
+	if a.Bool("delete") {
+		if err := a.May(method.Need{Path: "/vms/{vmid}", Privileges: []string{"VM.Allocate"}}); err != nil {
+			return nil, err
+		}
+	}
 	if err := guests.Unlocked(ctx, a); err != nil {
 		return nil, err
 	}

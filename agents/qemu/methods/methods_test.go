@@ -289,6 +289,15 @@ func TestRestoredVMsUseWhatTheCallerMay(t *testing.T) {
 	}
 }
 
+func TestARemoteMigrationDeletesOnlyForWhoMayDestroy(t *testing.T) {
+	n := newNode(t)
+	n.Put("user.cfg", n.Read("user.cfg")+"role:Mover:VM.Audit,VM.Config.Disk,VM.Migrate:\nacl:1:/vms/101:ann@pve:Mover:\n")
+	request := "POST n1/qemu/101/remote_migrate target-endpoint=host%3Dh,apitoken%3Dt&target-bridge=1&target-storage=1&delete=1"
+	if status, body := n.ask(request, resttest.Ann); status != 403 || !strings.Contains(body, "VM.Allocate") {
+		t.Errorf("%d %s, want a refusal for lack of VM.Allocate", status, body)
+	}
+}
+
 // TestRootInPerson: what is for root alone is not for the tokens of root.
 func TestRootInPerson(t *testing.T) {
 	n := newNode(t)
