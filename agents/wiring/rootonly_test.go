@@ -52,7 +52,7 @@ var inheritedLines = map[layout.Kind][]string{
 		"lock: backup", "meta: ctime=1", "parent: other", "snaptime: 1", "vmgenid: 0",
 		"running-nets-host-mtu: net0=1500", "runningcpu: host", "runningmachine: pc", "vmstate: own:100/vm-100-state-a.raw",
 	},
-	layout.LXC: {"lock: backup", "parent: other", "snaptime: 1"},
+	layout.LXC: {"lock: backup", "meta: ctime=1", "parent: other", "snaptime: 1"},
 }
 
 // TestTheListsOfRootOnlySettingsAreComplete: a new key that no privilege covers has to be put on one.
