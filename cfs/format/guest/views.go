@@ -21,14 +21,18 @@ type Net struct {
 	Options schema.Values // all settings, those above included
 }
 
-// ParseNet reads the value of one netN. String writes its unknown parts and values back.
+// ParseNet reads the value of one netN. String writes its unknown parts and values back. It fails for a value
+// without a known model or a name, such as the empty one of a card that was removed.
 func ParseNet(kind layout.Kind, key, value string) (Net, error) {
 	series, index, ok := Series(key)
 	p := Keys(kind)[key]
 	if !ok || series != "net" || p == nil {
 		return Net{}, fmt.Errorf("%s: not a network card", key)
 	}
-	options, _ := p.Format.Keys.Read(value) // Check and StartError report unknown values
+	options, err := p.Format.Keys.Read(value) // Check and StartError report unknown values
+	if options["model"] == "" && options["name"] == "" {
+		return Net{}, fmt.Errorf("%s: %w", key, err)
+	}
 	return Net{
 		Kind: kind, Key: key, Index: index, Options: options,
 		Model: options["model"], Name: options["name"], Bridge: options["bridge"],
