@@ -41,8 +41,10 @@ func List(files map[string][]byte, host Host) ([]text.Error, error) {
 	for path, content := range files {
 		refused, warnings := format.Check(path, content)
 		for _, e := range refused {
-			e.Message += "; the file cannot be saved until this is corrected"
-			all = append(all, e)
+			if !e.IsUnknown() {
+				e.Message += "; the file cannot be saved until this is corrected"
+			}
+			all = append(all, e.AsKept())
 		}
 		all = slices.Concat(all, warnings, ofFile(path, string(content)))
 	}
