@@ -107,9 +107,6 @@ func (d *daemon) start(ctx context.Context, level *slog.LevelVar) (err error) {
 	d.locks = tree.NewLocks(d.tree, func() time.Duration { return time.Since(begin) * time.Duration(speed) })
 	d.status, d.clusterLog = status.New(d.o.node, time.Now), &status.Log{}
 	d.clusterLog.Add(status.LogEntry{Time: time.Now().Unix(), Priority: 6, Tag: "cluster", PID: os.Getpid(), Node: d.o.node, User: "root", Message: "starting cluster log"})
-	if err := d.convert(); err != nil {
-		return err
-	}
 	id, member, err := d.identity(ctx)
 	if err != nil {
 		return err

@@ -72,7 +72,7 @@ func (d *daemon) beginAnew() error {
 
 // convert begins the log of a database that a member of a Proxmox VE cluster has written.
 func (d *daemon) convert() error {
-	if d.db.Recovered().Base > 0 || d.o.local || d.o.witness {
+	if d.db.Recovered().Base > 0 || d.o.witness {
 		return nil
 	}
 	first, isConverted, err := cluster.Convert(d.home(), d.tree, d.o.node, time.Now())
@@ -87,10 +87,13 @@ func (d *daemon) convert() error {
 	return err
 }
 
-// identity returns this node's number and whether it is in a cluster.
+// identity returns this node's number and whether it is in a cluster. A node of Proxmox VE is converted first.
 func (d *daemon) identity(ctx context.Context) (id uint32, member bool, err error) {
 	if d.o.local {
 		return firstID, false, nil
+	}
+	if err := d.convert(); err != nil {
+		return 0, false, err
 	}
 	own, err := cluster.Recognize(ctx, d.home(), d.o.node, cluster.Port)
 	if errors.Is(err, fs.ErrNotExist) {

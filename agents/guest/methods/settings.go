@@ -43,7 +43,10 @@ func (d Domain) settings() []method.Method {
 func (d Domain) HasPart(c *method.Call, part string) bool {
 	vmid, _ := layout.ParseVMID(c.Values["vmid"])
 	tree := view.Dir(d.Tree)
-	g, _, _ := tree.Locate(vmid) // the method reports a guest that cannot be found
+	g, found, err := tree.Locate(vmid)
+	if err != nil || !found {
+		return false // the method reports it
+	}
 	config, _, err := tree.Guest(g)
 	return err == nil && slices.ContainsFunc(config.Unknowns(), func(u guest.Unknown) bool { return u.Text == part })
 }

@@ -13,7 +13,7 @@ import (
 // finds flash chips of the sizes that it has.
 func TestNodeWithoutSmallUEFI(t *testing.T) {
 	host, volume := plain()
-	host.Firmware.Files = firmware.Debian13().Files
+	host.Firmware.Files = debian13Firmware().Files
 	const small = "bios: ovmf\nefidisk0: local:1/e.raw"
 	for _, config := range []string{"bios: ovmf", small + ",efitype=4m", small} {
 		command, err := build(host, volume, config)
@@ -66,7 +66,7 @@ func TestABootDiskThatUEFICannotReadIsAWarning(t *testing.T) {
 
 func TestDebian13HasNoFirmwareForSNPAndTDX(t *testing.T) {
 	host, volume := plain()
-	host.Firmware, host.KVM, host.QEMU = firmware.Debian13(), true, cmdline.Version{Major: 11, Minor: 1}
+	host.Firmware, host.KVM, host.QEMU = debian13Firmware(), true, cmdline.Version{Major: 11, Minor: 1}
 	host.Encryption = confidential.Encryption{SEV: true, SNP: true, TDX: true}
 	for config, want := range map[string]string{
 		"amd-sev: snp":                 "amd-sev: this node has no UEFI firmware for SEV-SNP",
@@ -76,4 +76,9 @@ func TestDebian13HasNoFirmwareForSNPAndTDX(t *testing.T) {
 			t.Errorf("%s: got %v, want %q", config, err, want)
 		}
 	}
+}
+
+// debian13Firmware returns the files of that release's package ovmf.
+func debian13Firmware() firmware.Set {
+	return firmware.Set{Dir: firmware.Dir, Files: []string{"OVMF_CODE_4M.fd", "OVMF_CODE_4M.secboot.fd", "OVMF_VARS_4M.fd", "OVMF_VARS_4M.ms.fd"}}
 }

@@ -14,7 +14,6 @@ import (
 	"etcpve/agents/qemu/live/state"
 	"etcpve/agents/qemu/machine"
 	"etcpve/agents/qemu/machine/cmdline"
-	"etcpve/agents/qemu/prepare/firmware"
 	"etcpve/fixtures/await"
 	"etcpve/fixtures/guardian"
 )
@@ -60,7 +59,7 @@ type realNode struct {
 func newRealNode(t *testing.T) realNode {
 	t.Helper()
 	host, _ := plain()
-	host.Binary, host.Firmware = "qemu-system-x86_64", firmware.Debian13()
+	host.Binary, host.Firmware = "qemu-system-x86_64", debian13Firmware()
 	said, err := exec.Command(host.Binary, "--version").Output()
 	if err != nil {
 		t.Skip(err)

@@ -45,11 +45,6 @@ func preferred(s Set, otherDir string) Set {
 	return Installed(otherDir)
 }
 
-// Debian13 returns the firmware of that release's package ovmf.
-func Debian13() Set {
-	return Set{Dir: Dir, Files: []string{"OVMF_CODE_4M.fd", "OVMF_CODE_4M.secboot.fd", "OVMF_VARS_4M.fd", "OVMF_VARS_4M.ms.fd"}}
-}
-
 func (s Set) has(name string) bool { return slices.Contains(s.Files, name) }
 
 // first returns the path of the first of some files that is installed, or else that of the last.
