@@ -61,7 +61,7 @@ func TestAClusterMovesInNodeByNode(t *testing.T) {
 	page, err := os.ReadFile("../../man/etcpve-switch.7")
 	n.must(err)
 	tools := ""
-	for _, name := range []string{"qm", "pvesh"} {
+	for _, name := range []string{"qm", "pvesh", "pveum", "pvenode"} {
 		tools += fmt.Sprintf("%s() { %s/pveagent --pve %s --node n1 --run %s %[1]s \"$@\"; }\n", name, n.dir, n.tree, n.run)
 	}
 	for _, match := range newClusterCommand.FindAllStringSubmatch(string(page), -1) {
