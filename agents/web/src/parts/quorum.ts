@@ -16,6 +16,8 @@ export async function quorumLoss(node: string): Promise<string> {
 	const parts = await ask<Result<"/cluster/ha/status/current">>("GET", "/cluster/ha/status/current").catch(() => undefined);
 	if (!parts) return `${t("losesQuorum", node)} ${t("nodesReset", t("unknown"))}`;
 	// A watchdog is armed as long as its resource manager is active, also if all its guests are stopped.
-	const reset = parts.filter((part) => part.type === "lrm" && part.node !== node && /\((active|maintenance|stopping)/.test(part.status ?? "")).map((lrm) => lrm.node);
+	const reset = parts
+		.filter((part) => part.type === "lrm" && part.node !== node && /\((active|maintenance|stopping)/.test(part.status ?? ""))
+		.map((lrm) => lrm.node);
 	return `${t("losesQuorum", node)} ${reset.length > 0 ? t("nodesReset", reset.join(", ")) : ""}`;
 }
