@@ -142,11 +142,11 @@ func (s scene) salvages(t *testing.T, store, vmid string) {
 	if changed := udiff.Unified("was", "is", surveyed(t, root("101")), surveyed(t, root(vmid))); changed != "" {
 		t.Error(changed)
 	}
-	err = s.ask(vmid, map[string]string{"ostemplate": "depot:" + all[0].Name, "restore": "1", "delete-first": "1", "force": "1"})
+	err = s.ask(vmid, map[string]string{"ostemplate": "depot:" + all[0].Name, "restore": "1", "delete-first": "1", "force": "1", "allow-identity-mismatch": "1"})
 	if text := fmt.Sprint(err); !strings.Contains(text, "nothing was deleted: read the archive: ") || !strings.Contains(text, "ct/101: ") {
 		t.Errorf("delete-first with a damaged backup: %v", err)
 	}
-	if err := s.ask(vmid, map[string]string{"ostemplate": "depot:" + all[0].Name, "restore": "1", "ignore-unpack-errors": "1", "force": "1"}); err != nil {
+	if err := s.ask(vmid, map[string]string{"ostemplate": "depot:" + all[0].Name, "restore": "1", "ignore-unpack-errors": "1", "force": "1", "allow-identity-mismatch": "1"}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(root(vmid)); err != nil || !strings.Contains(s.config(vmid), "unused0: local:"+vmid+"/"+filepath.Base(root(vmid))) {
