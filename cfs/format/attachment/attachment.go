@@ -66,6 +66,7 @@ var records = []Record{
 	{Pattern: "priv/cluster-shutdown"}, // each node removes its own entry
 	{Pattern: "priv/requests-guests"},  // a VMID counts only with the identity beside it
 	{Pattern: BaselineDir + "/*"},      // likewise
+	{Pattern: layout.UsedVMIDs},        // it is meant to outlast the guests
 	{Pattern: layout.LockDir + "/*"},
 	{Pattern: "nodes/*/*"}, // pvecm rename moves a node's directory
 	{Pattern: "nodes/*/*/*"},
