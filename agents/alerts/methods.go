@@ -15,7 +15,7 @@ import (
 	"etcpve/cfs/format/section"
 )
 
-// Table returns the methods for the list of problems and for alerts.cfg. Proxmox VE has none of them.
+// Table returns the methods for the list of problems, for unsafe defaults and for alerts.cfg. Proxmox VE has none of them.
 func Table(tree string) []method.Method {
 	audit, modify := method.On("/", "Sys.Audit"), method.On("/", "Sys.Modify")
 	list := func(_ context.Context, c *method.Call) (any, error) { return visibleProblems(tree, c) }
@@ -24,6 +24,7 @@ func Table(tree string) []method.Method {
 			{At: "GET /etcpve/problems", Tool: "etcpve health", Text: "List the problems of the cluster, the worst first, with what to do about each.", Do: list, Columns: "severity text advice"},
 			{At: "GET /etcpve/alerts", Text: "List the API paths for alerts.", Below: "name"},
 		},
+		inheritedMethods(tree),
 		sectionMethods(tree, rules.RuleType, "alert rule", "id condition action severity threshold duration", audit, rules.Defaults()),
 		sectionMethods(tree, rules.SilenceType, "silence", "id until condition comment", audit, nil),
 		sectionMethods(tree, rules.HeartbeatType, "heartbeat", "id url interval", modify, nil), // whoever knows its URL can fake it

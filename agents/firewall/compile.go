@@ -143,7 +143,7 @@ func (b *builder) rules(c *Chain, p passage, doc *fw.Document, rules []fw.Rule) 
 			continue
 		}
 		s := p.scope.at(doc, r.Line).telling(b.problems, r.Type)
-		s.isInherited = b.in.Inherited.HasRule(doc, r)
+		s.isInherited = b.in.Inherited.SkipsRule(doc, r)
 		resolved, err := s.resolve(r)
 		if err != nil {
 			b.problems.add(doc, r.Line, r.Type, err.Error())

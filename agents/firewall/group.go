@@ -45,7 +45,7 @@ func (b *builder) callGroup(c *Chain, p passage, doc *fw.Document, r fw.Rule, co
 	case defines(b.in.Cluster, r.Action):
 	case defines(b.in.Vanished, r.Action):
 		b.problems.add(doc, r.Line, r.Type, missing.Error()+keepsLastMeaning)
-	case b.in.Inherited.HasRule(doc, r):
+	case b.in.Inherited.SkipsRule(doc, r):
 		b.problems.add(doc, r.Line, r.Type, missing.Error()+staysSkipped)
 		return
 	default: // it may have dropped any packet

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 
 	fw "etcpve/cfs/format/firewall"
-	"etcpve/cfs/format/firewall/inherited"
+	"etcpve/cfs/format/inherited"
 )
 
 // Input is all that a node's rule set follows from. Documents that do not exist
@@ -13,7 +13,7 @@ import (
 type Input struct {
 	Cluster, Host *fw.Document
 	Vanished      *fw.Document     // the last definitions of what left cluster.fw and is still named
-	Inherited     *inherited.Lines // that are skipped if a name in them is missing
+	Inherited     *inherited.List // the rules and cards that keep an old default
 	Guests        []Guest          // of this node
 	VNets         []VNet
 	Node          Node

@@ -96,7 +96,7 @@ func (s scope) missingEntry(in document, name string) error {
 	}
 	set, _ := in.IPSet(name)
 	for _, e := range set.Entries {
-		if e.Address.Alias == "" || s.inherited.HasEntry(in.Document, set, e) {
+		if e.Address.Alias == "" || s.inherited.SkipsSetEntry(in.Document, set, e) {
 			continue
 		}
 		if _, err := s.alias(e.Address); err != nil {

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 
 	fw "etcpve/cfs/format/firewall"
-	"etcpve/cfs/format/firewall/inherited"
+	"etcpve/cfs/format/inherited"
 )
 
 // A scope is what the names in a piece of a rule file stand for. What stands
@@ -19,7 +19,7 @@ type scope struct {
 
 	vanished []document // last definitions of names that the files have lost, the guest's first
 
-	inherited *inherited.Lines
+	inherited *inherited.List
 	// isInherited is set for a line that is skipped if a name in it is not defined above it.
 	isInherited bool
 

@@ -93,7 +93,7 @@ func (s scope) members(doc *fw.Document, set fw.IPSet, p *problems) (list []Memb
 	for _, e := range set.Entries {
 		ranges := e.Address.Ranges
 		if e.Address.Alias != "" {
-			isInherited := s.inherited.HasEntry(doc, set, e)
+			isInherited := s.inherited.SkipsSetEntry(doc, set, e)
 			s.below = !isInherited
 			at := s.at(doc, e.Line).telling(p, set.Name)
 			r, err := at.alias(e.Address)

@@ -13,6 +13,7 @@ import (
 	"etcpve/cfs/format/firewall"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/hostfiles"
+	"etcpve/cfs/format/inherited"
 	"etcpve/cfs/format/interfaces"
 	"etcpve/cfs/format/nextid"
 	"etcpve/cfs/format/resources"
@@ -118,6 +119,7 @@ var table = []*File{
 	sectioned(definitions.CloudImagesFile, definitions.CloudImages, CloudImage),
 	{Pattern: aplinfo.File, reader: func(path string) reader { return &whole{file: path, check: aplinfo.Check, early: true} }},
 	{Pattern: layout.UsedVMIDs, reader: func(path string) reader { return &whole{file: path, check: nextid.CheckUsed, early: true} }},
+	{Pattern: inherited.File, Refers: []Kind{Guest}, reader: func(path string) reader { return &whole{file: path, check: inherited.Check, early: true} }, scan: (*scanner).inheritedDefaults},
 	{Pattern: guest.ProfilesFile, Defines: []Kind{VMProfile, ContainerProfile}, Refers: []Kind{Storage, CPUModel}, reader: newProfilesReader, scan: (*scanner).profiles},
 
 	sectioned("notifications.cfg", definitions.Notifications, Target,

@@ -13,9 +13,6 @@ import (
 // rule may be removed and put back.
 func (k *Keeper) prepareFirewall(s save) (finish func() error, err error) {
 	scope, _ := firewall.ScopeOf(s.path)
-	if err := k.recordInherited(firewall.Parse(scope, s.path, s.after)); err != nil {
-		return nil, err
-	}
 	if scope != firewall.Cluster && scope != firewall.Guest {
 		return nothing, nil
 	}

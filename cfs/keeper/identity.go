@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"etcpve/cfs/format/inherited"
 	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/secret"
 	"etcpve/cfs/layout"
@@ -20,13 +21,14 @@ var keyFiles = []string{"authkey.pub", "priv/authkey.key", "pve-www.key", secret
 // nodeFiles identify a node to clients and to the other nodes.
 var nodeFiles = []string{"pve-ssl.pem", "pve-ssl.key", "ssh_known_hosts"}
 
-// isIdentity reports whether the cluster or a member cannot work without a file.
+// isIdentity reports whether the cluster or a member cannot work without a file. Without the list of
+// inherited defaults, which a copy from before the upgrade lacks, logins and packets would stop.
 func (k *Keeper) isIdentity(path string) bool {
 	if rest, ok := strings.CutPrefix(path, "nodes/"); ok {
 		node, name, _ := strings.Cut(rest, "/")
 		return slices.Contains(nodeFiles, name) && k.IsMember(node)
 	}
-	return slices.Contains(authorityFiles, path) || slices.Contains(keyFiles, path)
+	return slices.Contains(authorityFiles, path) || slices.Contains(keyFiles, path) || path == inherited.File
 }
 
 // prepareIdentity keeps a copy of a key or certificate that is removed, until there is a new one.

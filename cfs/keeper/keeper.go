@@ -17,7 +17,6 @@ import (
 
 	"etcpve/cfs/command"
 	"etcpve/cfs/format/firewall"
-	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/kept"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/tree"
@@ -25,15 +24,17 @@ import (
 
 // Config is what a Keeper needs.
 type Config struct {
-	Tree      *tree.Tree
-	Writer    uint32                             // this node, as entries of the tree name it
-	Propose   func(*command.Command) error       // commits a change in this node's name
-	Past      func(path string) iter.Seq[string] // the versions of a file, newest first
-	IsMember  func(node string) bool
-	Repairing bool                 // in local mode, where keys may be removed for good
-	Report    func(message string) // adds a warning to the cluster log
-	Log       *slog.Logger
-	Now       func() time.Time
+	Tree     *tree.Tree
+	Writer   uint32                             // this node, as entries of the tree name it
+	Propose  func(*command.Command) error       // commits a change in this node's name
+	Past     func(path string) iter.Seq[string] // the versions of a file, newest first
+	IsMember func(node string) bool
+	// IsUpgraded reports whether all online members know the defaults of this release.
+	IsUpgraded func() bool
+	Repairing  bool                 // in local mode, where keys may be removed for good
+	Report     func(message string) // adds a warning to the cluster log
+	Log        *slog.Logger
+	Now        func() time.Time
 }
 
 // A Keeper accompanies the saves of one node.
@@ -86,11 +87,16 @@ func (k *Keeper) preparationOf(path string) preparation {
 // Commit calls commit for a command, with all that has to be kept. The command is bound to the
 // version that was looked at, and commit is called again if another node was quicker.
 func (k *Keeper) Commit(c *command.Command, commit func() (tree.Result, error)) (tree.Result, error) {
-	if c.Op == command.Mkdir && c.Path == holding.Dir { // after which the tree no longer counts as an older one
-		if err := k.recordInherited(nil); err != nil {
-			return tree.Result{}, err
-		}
+	k.recordDefaultsBefore(c)
+	relying := k.relyingOnDefaults(c)
+	r, err := k.commitKept(c, commit)
+	if err == nil {
+		k.dropSettled(relying)
 	}
+	return r, err
+}
+
+func (k *Keeper) commitKept(c *command.Command, commit func() (tree.Result, error)) (tree.Result, error) {
 	k.recordLeavingGuest(c)
 	concerned := c.Op == command.Write && c.Time != tree.Claimed || c.Op == command.Remove || c.Op == command.Rename
 	if !concerned || k.preparationOf(c.Path) == nil && k.preparationOf(c.To) == nil {
@@ -247,10 +253,10 @@ func (k *Keeper) Run(ctx context.Context, wake <-chan struct{}) {
 	}
 }
 
-// Sweep records inherited firewall rules and deals with the removed files that are due. It reports
+// Sweep records the inherited defaults and deals with the removed files that are due. It reports
 // whether there is more to do later.
 func (k *Keeper) Sweep() (waiting bool) {
-	waiting = k.recordInherited(nil) != nil // the node may have no quorum yet
+	waiting = k.sweepDefaults()
 	dir, ok := k.Tree.Lookup(kept.Dir)
 	if !ok {
 		return waiting

@@ -11,8 +11,6 @@ import (
 	"time"
 
 	"etcpve/cfs/command"
-	"etcpve/cfs/format/firewall/inherited"
-	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
@@ -30,9 +28,10 @@ type node struct {
 func newNode(t *testing.T, files ...string) *node {
 	n := &node{t: t, now: time.Unix(1e9, 0), applied: func() {}}
 	c := Config{Tree: tree.New(), Log: slog.New(slog.DiscardHandler), Report: func(string) {}, Now: func() time.Time { return n.now },
-		Propose:  func(c *command.Command) error { _, err := n.apply(c); return err },
-		Past:     func(string) iter.Seq[string] { return slices.Values([]string{}) },
-		IsMember: func(node string) bool { return node == "n1" }}
+		Propose:    func(c *command.Command) error { _, err := n.apply(c); return err },
+		Past:       func(string) iter.Seq[string] { return slices.Values([]string{}) },
+		IsUpgraded: func() bool { return true },
+		IsMember:   func(node string) bool { return node == "n1" }}
 	n.Keeper = &Keeper{Config: c}
 	for pair := range slices.Chunk(files, 2) { // as an earlier release has left them
 		n.must(n.put(pair[0], pair[1]))
@@ -209,35 +208,4 @@ func TestDefinitionsAreKeptWhileTheyAreMissing(t *testing.T) {
 	n.want("files removed", path, vanished)
 	n.save(layout.ClusterFirewall, whole)
 	n.want("put back", path, "")
-}
-
-func TestOnlyRulesFromBeforeTheUpgradeAreInherited(t *testing.T) {
-	const cluster = "[ALIASES]\nnear 10.0.0.1\n[group web]\nIN DROP -source gone\nIN DROP -source near\n"
-	const guest = "[IPSET own]\nnear\n!far\n[RULES]\nGROUP lost # why\nGROUP web\n|GROUP off\nIN DROP -source +management\nIN DROP -dest below\n[ALIASES]\nbelow 10.0.0.2\n"
-	const list = `{"format":1,"lines":{"100.fw":["group lost","in drop -dest below","ipset own !far"],"cluster.fw":["in drop -source gone"]}}` + "\n"
-	const later = "[RULES]\nGROUP misspelled\n"
-	announce := func(n *node) { n.commit(&command.Command{Op: command.Mkdir, Path: holding.Dir}) }
-	for name, first := range map[string]func(*node){
-		"the start":        func(n *node) { n.Sweep() },
-		"a save":           func(n *node) { n.save("firewall/101.fw", later) },
-		"the guest agents": announce,
-	} {
-		n := newNode(t, layout.ClusterFirewall, cluster, "firewall/100.fw", guest)
-		first(n)
-		n.want("after "+name, inherited.File, list)
-		n.save("firewall/100.fw", later)
-		n.Sweep()
-		n.want("after "+name+" and another save", inherited.File, list)
-	}
-
-	n := newNode(t, "firewall/100.fw", "[RULES]\n")
-	n.Sweep()
-	n.want("no name is missing", inherited.File, "")
-	n.save("firewall/100.fw", later)
-	n.Sweep()
-	n.want("a later rule", inherited.File, `{"format":1,"lines":{}}`+"\n")
-
-	n = newNode(t, holding.MarkerPath("n1", layout.QEMU), "\n", "firewall/100.fw", guest)
-	n.Sweep()
-	n.want("a tree whose rules have failed closed before", inherited.File, "")
 }

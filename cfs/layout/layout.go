@@ -45,6 +45,9 @@ const UsedVMIDs = "virtual-guest/used-guest-ids"
 // PowerDir holds the desired run state of each guest in a file named after its VMID.
 const PowerDir = "power"
 
+// HoldersDir holds the records of package holding.
+const HoldersDir = ".holders"
+
 // TrashDir holds deleted guests. A listing of the root leaves it out, so that git, rsync --delete
 // and rm -r * do not empty it.
 const TrashDir = ".trash"

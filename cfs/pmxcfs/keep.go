@@ -12,6 +12,7 @@ import (
 	"etcpve/cfs/command"
 	"etcpve/cfs/format/clusterlog"
 	"etcpve/cfs/format/kept"
+	"etcpve/cfs/format/members"
 	"etcpve/cfs/keeper"
 	"etcpve/cfs/mount"
 	"etcpve/cfs/tree"
@@ -27,11 +28,27 @@ func (d *daemon) newKeeper(ctx context.Context, writer uint32) *keeper.Keeper {
 			_, member := d.cluster.Definition().Node(node)
 			return member || node == d.o.node
 		},
-		Repairing: d.o.local,
+		IsUpgraded: d.isUpgraded,
+		Repairing:  d.o.local,
 		Report: func(message string) {
 			d.record(clusterlog.Entry{Priority: clusterlog.Warning, Tag: "pmxcfs", PID: os.Getpid(), User: "root@pam", Message: message})
 		},
 	})
+}
+
+// isUpgraded reports whether all online members announce the protocol of this release. Just after
+// a start, this node may not have heard of enough members to tell.
+func (d *daemon) isUpgraded() bool {
+	nodes, online := d.cluster.Roll().Nodes, 0
+	for _, n := range nodes {
+		if n.Online && n.Name != d.o.node && n.Protocol < members.ProtocolPVE93 {
+			return false
+		}
+		if n.Online {
+			online++
+		}
+	}
+	return 2*online >= len(nodes)
 }
 
 // guardsOn returns the function that gives the stage of a transaction the guards of a single save.

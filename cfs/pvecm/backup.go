@@ -20,6 +20,7 @@ import (
 	"etcpve/cfs/format/attachment"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/inherited"
 	"etcpve/cfs/format/inventoryfile"
 	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/resources"
@@ -203,6 +204,9 @@ func isGuestRecord(path string) bool {
 }
 
 func (r restoration) bringBack(ctx context.Context, t *tree.Tree) (err error) {
+	if e := r.inheritDefaults(ctx, t.FS()); e != nil {
+		err = fmt.Errorf("%s was not restored: %w", inherited.File, e)
+	}
 	guests, renamed := r.guests(), r.renamedSince(t)
 	changed, same, powers := 0, 0, 0
 	entries := t.State().Entries
@@ -214,7 +218,7 @@ func (r restoration) bringBack(ctx context.Context, t *tree.Tree) (err error) {
 	}
 	for _, path := range sorted(paths) { // directories come before what is in them
 		e := paths[path]
-		if path = currentPath(path, guests, renamed); path == "" || isOfItsMoment(path) {
+		if path = currentPath(path, guests, renamed); path == "" || isOfItsMoment(path) || path == inherited.File || path == inherited.RecordedFile {
 			continue
 		}
 		full := filepath.Join(r.mount, path)

@@ -47,7 +47,11 @@ func check(ctx context.Context, c *cli.Call) error {
 	if err != nil {
 		return err
 	}
-	others := differences.Distribute(all, verdicts)
+	unsafe, err := unsafeDefaults(tree)
+	if err != nil {
+		return fmt.Errorf("%s: %w", c.Value("source"), err)
+	}
+	others := append(differences.Distribute(all, verdicts), unsafe...)
 	isSame := len(others) == 0
 	for _, verdict := range verdicts {
 		isSame = isSame && verdict.IsUnchanged()

@@ -72,6 +72,7 @@ const (
 	ThinMetadataFull    = "thin-metadata-full"
 	TreeFull            = "tree-full"
 	UncleanBoot         = "unclean-boot"
+	UnsafeDefault       = "unsafe-default"
 	UpdatesAvailable    = "updates-available"
 	WatchdogFailed      = "watchdog-failed"
 	ZFSModuleMissing    = "zfs-module-missing"
@@ -217,6 +218,9 @@ var Conditions = map[string]Condition{
 	UncleanBoot: {Severity: Warning, Action: Notify, Duration: 180,
 		Meaning: "Within the last hour, a node has booted without having been shut down. The text names the guests that have stayed off. Without any, it is silenced if the node was reported as offline.",
 		Advice:  "Start the guests that are needed, and look for the cause on node {node} with: journalctl -b -1 -e"},
+	UnsafeDefault: {Severity: Warning, Action: List,
+		Meaning: "Objects rely on an unsafe default, which most of them have kept since an upgrade or takeover.",
+		Advice:  "List all of them, each with its command, with: etcpve inherited"},
 	UpdatesAvailable: {Severity: Notice, Action: List,
 		Meaning: "A node's package index has newer versions of installed packages.",
 		Advice:  "Install them on node {node} with: apt full-upgrade"},

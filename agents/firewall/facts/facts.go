@@ -20,7 +20,7 @@ import (
 	"etcpve/cfs/format/cephcluster"
 	"etcpve/cfs/format/datacenter"
 	fw "etcpve/cfs/format/firewall"
-	"etcpve/cfs/format/firewall/inherited"
+	"etcpve/cfs/format/inherited"
 	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/view"
@@ -58,7 +58,7 @@ type Reader struct {
 	ruled     map[uint32]bool         // the guests of the cluster that had a rule file then
 	lost      map[string]lostNames    // by the path of their rule file
 	removed   removals
-	inherited *inherited.Lines // nil until its file is read
+	inherited *inherited.List // as it was read last
 	sdn       appliedSDN
 	names     map[[2]string]resolved // addresses of machines by name and ip_version
 	texts     Texts                  // of the last look
@@ -138,7 +138,7 @@ func (r *Reader) gather() (f Facts, err error) {
 	}
 	f.Cluster = load(fw.Cluster, layout.ClusterFirewall)
 	f.Vanished = r.vanished(fw.Cluster, layout.ClusterFirewall, f.Cluster)
-	f.Inherited = r.inheritedLines()
+	f.Inherited = r.inheritedDefaults()
 	f.Host = load(fw.Host, layout.HostFirewallPath(r.Node))
 	for _, name := range r.texts.VNets {
 		f.VNets = append(f.VNets, firewall.VNet{Name: strings.TrimSuffix(name, ".fw"), Rules: load(fw.VNet, "sdn/firewall/"+name)})

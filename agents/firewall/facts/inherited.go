@@ -1,30 +1,17 @@
 package facts
 
 import (
-	"errors"
-	"io/fs"
-	"os"
-	"path/filepath"
+	"reflect"
 
-	"etcpve/cfs/format/firewall/inherited"
+	"etcpve/cfs/format/inherited"
+	"etcpve/cfs/format/view"
 )
 
-// inheritedLines returns the lines that stay skipped after an upgrade. If their list cannot be
-// read, they fail closed.
-func (r *Reader) inheritedLines() *inherited.Lines {
-	if r.inherited != nil {
-		return r.inherited
-	}
-	mayExist := func(path string) bool {
-		_, err := os.Stat(filepath.Join(r.Tree, path))
-		return !errors.Is(err, fs.ErrNotExist)
-	}
-	// The file system writes the list before it takes a new rule with a missing name, but it needs quorum for that.
-	if isMount := mayExist(".members"); isMount && inherited.IsOlderTree(mayExist) {
-		return inherited.All
-	}
-	if content, err := os.ReadFile(filepath.Join(r.Tree, inherited.File)); err == nil {
-		r.inherited, _ = inherited.Parse(content)
+// inheritedDefaults returns the objects that keep an old default. It returns the last list again while
+// that is unchanged or cannot be read. Without any list, everything fails closed.
+func (r *Reader) inheritedDefaults() *inherited.List {
+	if list, err := view.Dir(r.Tree).Inherited(); err == nil && !reflect.DeepEqual(list, r.inherited) {
+		r.inherited = list
 	}
 	return r.inherited
 }

@@ -13,6 +13,7 @@ import (
 
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/inherited"
 	"etcpve/cfs/format/inventoryfile"
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/user"
@@ -112,10 +113,10 @@ func SharedFiles() (paths []string) {
 	return append(paths, sdn.RunningFile)
 }
 
-// GrantsAccess reports whether a reference in a shared file lets somebody reach the guest. Such a
-// reference goes with its guest even if the jobs are to stay.
+// GrantsAccess reports whether a reference in a shared file lets somebody reach the guest, or
+// leaves it less protected. Such a reference goes with its guest even if the jobs are to stay.
 func GrantsAccess(file string) bool {
-	return file == user.File || file == sdn.SubnetsFile || file == sdn.RunningFile
+	return file == user.File || file == sdn.SubnetsFile || file == sdn.RunningFile || file == inherited.File
 }
 
 // Without returns the text of a shared file without its references to a guest.

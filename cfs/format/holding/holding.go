@@ -18,7 +18,7 @@ import (
 )
 
 // Dir holds the records. A listing of the root leaves it out, so copies of the tree do not have it.
-const Dir = ".holders"
+const Dir = layout.HoldersDir
 
 // Path returns the place of a guest's record.
 func Path(vmid uint32) string { return Dir + "/" + strconv.FormatUint(uint64(vmid), 10) }

@@ -5,7 +5,8 @@ import "slices"
 // The protocol numbers. A release that writes something which older ones refuse or misread gets the
 // next number, and writes it only once AllAnnounce that number. A release without a number counts as 0.
 const (
-	// ProtocolPVE93 is announced by nodes that read the files of Proxmox VE 9.3, such as a guest's uid.
+	// ProtocolPVE93 is announced by nodes that read the files of Proxmox VE 9.3, such as a guest's uid,
+	// and that know the safe defaults of package inherited.
 	ProtocolPVE93 = 1
 	// Protocol is the number that this program announces.
 	Protocol = ProtocolPVE93

@@ -10,6 +10,7 @@ import (
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/attachment"
 	"etcpve/cfs/format/backupcron"
+	"etcpve/cfs/format/inherited"
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/user"
@@ -40,7 +41,7 @@ func (m Membership) isDenial() bool { return m.Key == aclKey && m.Value == "NoAc
 
 // isInList reports whether the guest is one of the members of a job or rule.
 func (m Membership) isInList() bool {
-	return m.File != user.File && m.Key != sectionKey && m.Key != forwardKey
+	return m.File != user.File && m.File != inherited.File && m.Key != sectionKey && m.Key != forwardKey
 }
 
 // String describes the membership in messages.
@@ -103,6 +104,8 @@ func syntaxOf(file string) syntax {
 		return cronLines{}
 	case sdn.SubnetsFile, sdn.RunningFile:
 		return forwardLines{file}
+	case inherited.File:
+		return inheritedLines{}
 	}
 	return sections{file}
 }

@@ -9,6 +9,7 @@ import (
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/datacenter"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/inherited"
 	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/section"
@@ -39,8 +40,25 @@ func (v *View) Locate(vmid uint32) (g layout.Guest, found bool, err error) {
 	return layout.Guest{}, false, nil
 }
 
+// OnlyGuest returns the same tree, in which Guests leaves out all other guests. With 0, it leaves out all.
+func (v *View) OnlyGuest(vmid uint32) *View {
+	narrowed := *v
+	narrowed.only = &vmid
+	return &narrowed
+}
+
+// Lists reports whether OnlyGuest has not left out a VMID.
+func (v *View) Lists(vmid uint32) bool { return v.only == nil || *v.only == vmid }
+
 // Guests returns all guests in the order of their VMIDs.
 func (v *View) Guests() (all []layout.Guest, err error) {
+	if v.only != nil {
+		g, found, err := v.Locate(*v.only)
+		if found {
+			all = append(all, g)
+		}
+		return all, err
+	}
 	nodes, err := v.List("nodes")
 	if err != nil {
 		return nil, err
@@ -117,6 +135,19 @@ func (v *View) HA() (resources.Services, error) { return Parsed(v, resources.Fil
 // Datacenter returns datacenter.cfg.
 func (v *View) Datacenter() (datacenter.Config, error) {
 	return Parsed(v, datacenter.File, datacenter.Parse)
+}
+
+// Inherited returns the objects that keep an unsafe default. In a plain directory, which no
+// pmxcfs records, those are only the lines of inherited.File.
+func (v *View) Inherited() (*inherited.List, error) {
+	isMount, err := v.Exists(".members")
+	if err != nil {
+		return nil, err
+	}
+	if isMount {
+		return inherited.Read(v)
+	}
+	return inherited.ReadComplete(v)
 }
 
 // Members returns the nodes of the cluster and which of them are online. Only the

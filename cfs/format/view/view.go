@@ -25,7 +25,8 @@ type View struct {
 	files   fs.FS
 	overlay map[string][]byte // nil content: the file is removed
 	parsed  *cache
-	reads   *Reads // nil if nothing is recorded
+	reads   *Reads  // nil if nothing is recorded
+	only    *uint32 // the one VMID that Guests returns; nil for all
 }
 
 // New returns a view of a file system.

@@ -39,6 +39,7 @@ autocmd BufNewFile,BufRead */etc/pve/virtual-guest/cpu-models.conf let b:etcpve_
 autocmd BufNewFile,BufRead */etc/pve/cloud-images.cfg let b:etcpve_format = 'cloud-images.cfg' | set filetype=etcpve
 autocmd BufNewFile,BufRead */etc/pve/aplinfo.cfg let b:etcpve_format = 'plain' | set filetype=etcpve
 autocmd BufNewFile,BufRead */etc/pve/virtual-guest/used-guest-ids let b:etcpve_format = 'plain' | set filetype=etcpve
+autocmd BufNewFile,BufRead */etc/pve/priv/inherited-defaults let b:etcpve_format = 'plain' | set filetype=etcpve
 autocmd BufNewFile,BufRead */etc/pve/virtual-guest/profiles.cfg let b:etcpve_format = 'virtual-guest/profiles.cfg' | set filetype=etcpve
 autocmd BufNewFile,BufRead */etc/pve/notifications.cfg let b:etcpve_format = 'notifications.cfg' | set filetype=etcpve
 autocmd BufNewFile,BufRead */etc/pve/priv/notifications.cfg let b:etcpve_format = 'priv/notifications.cfg' | set filetype=etcpve

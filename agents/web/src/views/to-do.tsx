@@ -34,6 +34,7 @@ const nodeViews: Record<string, string> = {
 	"not-checked": "journal",
 	"setting-ignored": "console",
 	"unclean-boot": "journal",
+	"unsafe-default": "console",
 	"watchdog-failed": "maintenance",
 	"btrfs-degraded": "disks",
 	"certificate-expiring": "certificates",
@@ -65,6 +66,7 @@ const manuals: Record<string, string> = {
 	"node-offline": "etcpve-troubleshooting.7",
 	"quorum-lost": "etcpve-troubleshooting.7",
 	"setting-ignored": "etcpve-switch.7",
+	"unsafe-default": "etcpve-upgrade.7",
 };
 
 /** Conditions that only a command on the node repairs. Theirs is folded below the advice. */
