@@ -23,6 +23,7 @@ import (
 	"etcpve/agents/qemu/prepare/storages"
 	"etcpve/agents/qemu/prepare/tpm"
 	"etcpve/agents/storage"
+	"etcpve/cfs/format/shellwords"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
@@ -82,6 +83,9 @@ func (r *Rehearsal) build(ctx context.Context, d Desired) (warnings []string, er
 			warnings = append(warnings, warning)
 		}
 	}
+	if option := uncheckedArgument(d.Config["args"]); option != "" {
+		warnings = append(warnings, "args: "+option+" is not checked, and this QEMU may refuse it; start a copy of the VM here before the move")
+	}
 	if from.ProxmoxMachine() != "" {
 		warnings = append(warnings, "vmstate: the memory that Proxmox VE has saved may not load; resume the VM and shut it down before the move, or delete the key vmstate to boot from its disks")
 	}
@@ -92,6 +96,17 @@ func (r *Rehearsal) build(ctx context.Context, d Desired) (warnings []string, er
 		return warnings, nil // an older QEMU cannot tell what a newer one lacks
 	}
 	return warnings, r.checkOffered(ctx, command, installed.QEMU)
+}
+
+// uncheckedArgument returns the first option of the key args that checkOffered does not look at, or "".
+func uncheckedArgument(args string) string {
+	words, _ := shellwords.Split(args) // the command line reports invalid settings
+	for pair := range slices.Chunk(words, 2) {
+		if pair[0] != "-cpu" && pair[0] != "-device" {
+			return pair[0]
+		}
+	}
+	return ""
 }
 
 // checkTPMAge refuses a TPM that Proxmox VE has created with a profile which this machine cannot load.

@@ -144,6 +144,7 @@ func TestCheckFindsImpliedAndLaterHardware(t *testing.T) {
 	for config, want := range map[string]string{
 		"ostype: win11\nmachine: q35\nmeta: creation-qemu=11.0.0\n":        "machine: machine version 11.0 is newer",
 		"ostype: win11\nmachine: pc-q35-9.2\nmeta: creation-qemu=11.0.0\n": "",
+		"args: -device qemu-xhci -smbios type=2 Haswell\n":                 "args: -smbios is not checked",
 		"ostype: l26\nmachine: q35\nmeta: creation-qemu=11.0.0\n":          "",
 		"machine: q35\n\n[PENDING]\nmachine: pc-q35-11.0\n":                "machine: machine version 11.0 is newer",
 		"machine: q35\n\n[s1]\nmachine: pc-q35-11.0\n":                     "after a rollback to 's1': machine: machine version 11.0",
