@@ -47,12 +47,12 @@ func (r Rules) Roles(c Caller, path string) Grant {
 		return Grant{}
 	}
 	parts := strings.FieldsFunc(path, func(r rune) bool { return r == '/' })
-	found := r.level(r.ACL, c, len(parts) == 0)
+	found, _ := r.level(r.ACL, c, len(parts) == 0)
 	for node := r.ACL; len(parts) > 0; parts = parts[1:] {
 		if node = node.Children[parts[0]]; node == nil {
 			break
 		}
-		if deeper := r.level(node, c, len(parts) == 1); len(deeper) > 0 {
+		if deeper, overrides := r.level(node, c, len(parts) == 1); overrides {
 			found = deeper
 		}
 	}
@@ -62,10 +62,10 @@ func (r Rules) Roles(c Caller, path string) Grant {
 	return found
 }
 
-// level returns the roles of a caller on one level of a path. Above the last
-// one only those count that propagate.
-func (r Rules) level(n *user.Node, c Caller, last bool) Grant {
-	found := Grant{}
+// level returns the roles of a caller on one level of a path, and whether they override those of the
+// levels above. Above the last level, only entries that propagate count.
+func (r Rules) level(n *user.Node, c Caller, last bool) (found Grant, overrides bool) {
+	found = Grant{}
 	take := func(roles map[string]bool) {
 		for role, propagate := range roles {
 			if last || propagate {
@@ -73,19 +73,28 @@ func (r Rules) level(n *user.Node, c Caller, last bool) Grant {
 			}
 		}
 	}
+	hasUnknown := func(who string) bool {
+		propagate, has := n.Unknown[who]
+		return has && (last || propagate)
+	}
 	if c.Token != "" {
 		take(n.Tokens[c.String()])
-		return found
+		return found, len(found) > 0 || hasUnknown(c.String())
 	}
-	if take(n.Users[c.User]); len(found) > 0 {
-		return found
+	if take(n.Users[c.User]); len(found) > 0 || hasUnknown(c.User) {
+		return found, true
 	}
+	isMember := func(group string) bool { return r.Groups[group] != nil && r.Groups[group].Users[c.User] }
 	for name, roles := range n.Groups {
-		if g := r.Groups[name]; g != nil && g.Users[c.User] {
+		if isMember(name) {
 			take(roles)
 		}
 	}
-	return found
+	for who := range n.Unknown {
+		group, isGroup := strings.CutPrefix(who, "@")
+		overrides = overrides || isGroup && isMember(group) && hasUnknown(who)
+	}
+	return found, overrides || len(found) > 0
 }
 
 func (r Rules) token(c Caller) *user.Token {
@@ -132,7 +141,11 @@ func (r Rules) ownPrivileges(c Caller, path string) Grant {
 	last := Rules{Config: r.limit}
 	pools := slices.DeleteFunc(r.deletedPoolsOf("/"+strings.Trim(path, "/")), func(pool string) bool {
 		n := last.Node("/pool/"+pool, false)
-		return n == nil || len(last.level(n, c, true)) == 0
+		if n == nil {
+			return true
+		}
+		_, hasEntry := last.level(n, c, true)
+		return !hasEntry
 	})
 	roles := last.pooled(c, path, r.poolsOf(path))
 	if _, none := roles[noAccess]; len(pools) > 0 && !none {

@@ -197,3 +197,22 @@ func TestADeletedPoolStillRestrictsItsNetworks(t *testing.T) {
 		}
 	}
 }
+
+func TestAnEntryOfALaterReleaseEndsTheInheritance(t *testing.T) {
+	const users = "user:bob@pve:1:0:\ntoken:bob@pve!ci:0:1::\ngroup:ops:bob@pve::\nacl:1:/vms:bob@pve,bob@pve!ci:PVEVMAdmin:\n"
+	for entry, want := range map[string][]string{
+		"acl:1:/vms/100:bob@pve,bob@pve!ci:PVEFutureViewer:":           nil,
+		"acl:1:/vms/100:@ops,bob@pve!ci:PVEFutureViewer:":              nil,
+		"acl:1:/vms/100:bob@pve,bob@pve!ci:PVEVMUser:until=2030:":      nil,
+		"acl:1:/vms/100:bob@pve,bob@pve!ci:PVEFutureViewer,PVEVMUser:": {"PVEVMUser"},
+		"acl:1:/vms/101:bob@pve,bob@pve!ci:PVEFutureViewer:":           {"PVEVMAdmin"},
+		"acl:1:/vms/100:bob@pve,bob@pve!ci:DeletedOwnRole:":            {"PVEVMAdmin"}, // as in Proxmox VE
+	} {
+		r := Rules{Config: user.Parse(users + entry + "\n"), Now: time.Now()}
+		for _, who := range []string{"bob@pve", "bob@pve!ci"} {
+			if got := r.Roles(caller(t, who), "/vms/100").Names(); !slices.Equal(got, want) {
+				t.Errorf("with %s, %s has %q, want %q", entry, who, got, want)
+			}
+		}
+	}
+}

@@ -55,10 +55,13 @@ type Node struct {
 	Children map[string]*Node
 	// who → role → whether it counts below the path too
 	Users, Groups, Tokens map[string]map[string]bool
+	// Unknown has those who are named by an entry with a role or a part of a later release, and whether
+	// it propagates. It grants nothing, but overrides like any entry, because it may narrow their rights.
+	Unknown map[string]bool
 }
 
 func newNode() *Node {
-	return &Node{map[string]*Node{}, map[string]map[string]bool{}, map[string]map[string]bool{}, map[string]map[string]bool{}}
+	return &Node{Children: map[string]*Node{}, Users: map[string]map[string]bool{}, Groups: map[string]map[string]bool{}, Tokens: map[string]map[string]bool{}}
 }
 
 // holders returns where the roles of somebody stand, and under which name: a

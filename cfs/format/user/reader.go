@@ -396,13 +396,28 @@ func (r *Reader) acl(rec Record) {
 		case !groupForm.MatchString(role):
 			r.refuse(rec, 3, "'"+role+"' is not a role name", "ignore invalid role name '%s' in acl", role)
 		case isRestricted && role != NoAccess: // the unknown part may limit the grant
+			r.noteUnknown(rec, where, propagate)
 		case !r.c.HasRole(role):
 			r.doubt(rec, 3, "ignore invalid acl role '%s'", role)
+			if strings.HasPrefix(role, "PVE") { // these names are reserved for built-in roles
+				r.noteUnknown(rec, where, propagate)
+			}
 		default:
 			for _, who := range schema.SplitList(rec.Field(2)) {
 				r.grant(rec, where, who, role, propagate)
 			}
 		}
+	}
+}
+
+// noteUnknown adds the members of an ACL entry to Node.Unknown.
+func (r *Reader) noteUnknown(rec Record, where string, propagate bool) {
+	node := r.c.Node(where, true)
+	if node.Unknown == nil {
+		node.Unknown = map[string]bool{}
+	}
+	for _, who := range schema.SplitList(rec.Field(2)) {
+		node.Unknown[who] = node.Unknown[who] || propagate
 	}
 }
 
