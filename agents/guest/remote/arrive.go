@@ -200,10 +200,7 @@ func (s *session) configure(ctx context.Context, c command) error {
 		return err
 	}
 	if c.Firewall != "" {
-		if err := s.Keep(keyRules, "1"); err != nil {
-			return err
-		}
-		if err := s.Write(ctx, layout.FirewallPath(s.VMID), c.Firewall); err != nil {
+		if err := s.takeRules(ctx, c.Firewall); err != nil {
 			return err
 		}
 	}

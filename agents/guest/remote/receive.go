@@ -15,7 +15,6 @@ import (
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/verbs"
 	"etcpve/cfs/format/guest"
-	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/treefile"
 )
 
@@ -23,7 +22,9 @@ import (
 const (
 	keyStarted = "started" // a QEMU waits here
 	keyArrived = "arrived" // the guest is this cluster's; says what it shall do
-	keyRules   = "rules"   // it has a firewall here
+	keyRules   = "rules"   // its firewall file was written
+
+	keyFormerRules = "former-rules" // the firewall file that was there before, in base64
 
 	keyComplete = "complete" // all of a container is here, so the source may count it as handed over
 )
@@ -342,16 +343,6 @@ func keepLocked(ctx context.Context, j job.Job) error {
 		}
 		return nil
 	}))
-}
-
-// forgetRules removes the firewall that came with a guest, while the guest is there to say
-// whose it is: the next one of that VMID would have it.
-func forgetRules(ctx context.Context, j job.Job) error {
-	c, err := j.Load(ctx, j.VMID)
-	if err != nil || c.Main.Get("lock") != guestkit.LockCreate || j.Text(keyRules) != "1" {
-		return job.Gone(err)
-	}
-	return j.Remove(ctx, layout.FirewallPath(j.VMID))
 }
 
 // repairReceive ends what an agent that died had begun.

@@ -174,6 +174,20 @@ func TestNothingIsLeft(t *testing.T) {
 	}
 }
 
+func TestAFailedArrivalPutsBackTheFirewallThatWasThere(t *testing.T) {
+	const copied = "[OPTIONS]\nenable: 1\n[RULES]\nIN DROP\n"
+	s := newSession(t)
+	s.write(t, "firewall/500.fw", copied)
+	for range 2 {
+		_, err := s.answer(t.Context(), command{Cmd: cmdConfig, Conf: "memory: 64\n", Firewall: "[OPTIONS]\n\nenable: 1\n"})
+		must(t, err)
+	}
+	must(t, settle(t.Context(), s.verbs, s.Job))
+	if got := s.text("firewall/500.fw"); got != copied {
+		t.Errorf("got %q, want %q", got, copied)
+	}
+}
+
 // TestNothingIsTakenAfterwards: the VM is somebody's then, or another's.
 func TestNothingIsTakenAfterwards(t *testing.T) {
 	s := newSession(t)
