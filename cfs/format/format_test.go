@@ -67,6 +67,7 @@ func TestGoodFilesPass(t *testing.T) {
 	for path, content := range map[string]string{
 		"power/100":                     "paused\n",
 		"power/7":                       "stopped\n",
+		"jobs.cfg":                      "vzdump: 45173c0c-d16f-4843-a008-7c673b8d6f00\n\tschedule daily\n\tall 1\n\nvzdump: 0b5e2f7c9d1a4e6b8c3d5f7a9b1c2d3e4f5a6b7c:1\n\tschedule daily\n\tall 1\n",
 		"datacenter.cfg":                "# text\nmax_workers: 4\ncrs: ha=static,ha-rebalance-on-start=1\nmigration: secure,network=10.0.0.0/24\nrestore-power: 1\n",
 		"nodes/n1/config":               "#my%20node\nwakeonlan: BC:24:11:00:00:01\nacmedomain0: n1.example.org,plugin=cf\n",
 		"nodes/n1/qemu-server/100.conf": "cores: 2\nmemory: 2048\nscsi0: local:100/vm-100-disk-0.qcow2,size=8G\n",

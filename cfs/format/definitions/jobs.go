@@ -7,7 +7,8 @@ import (
 
 // Jobs is jobs.cfg: backups and their upkeep, snapshots and realm synchronisations on a schedule.
 var Jobs = &section.Definition{
-	ID: length(0, 64, named("pve-configid")),
+	// Proxmox VE names a job by a UUID, and one that comes from vzdump.cron by a digest with a colon.
+	ID: matches(`[A-Za-z0-9][\w:-]*`).Long(64).Expect("a name of letters, digits, hyphens, underscores and colons"),
 	Base: schema.Keys{
 		"all":          boolean().Help("Back up all guests of the node."),
 		"bwlimit":      integer(0).Help("Bandwidth limit for reading, in KiB/s."),
