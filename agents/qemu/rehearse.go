@@ -120,7 +120,7 @@ func checkTPMAge(d Desired) error {
 	if device["version"] != "v2.0" || created < profilesSince || !isFromProxmox || tpm.KnowsProfiles() {
 		return nil
 	}
-	return errors.New("tpmstate0: Proxmox VE gives the TPM of a VM this new a profile that this machine's libtpms cannot load; " + cmdline.NewerTPMRemedy)
+	return errors.New("tpmstate0: Proxmox VE gives the TPM of a VM this new a profile that this machine's libtpms cannot load, unless the VM has never run; " + cmdline.NewerTPMRemedy)
 }
 
 // withHardware returns the facts of a node that has all the hardware which the tree names.
@@ -150,10 +150,14 @@ func (r *Rehearsal) checkOffered(ctx context.Context, command cmdline.Command, v
 	}
 	models, e1 := r.offered(ctx, command.Binary, "-cpu")
 	drivers, e2 := r.offered(ctx, command.Binary, "-device")
-	if err := errors.Join(e1, e2); err != nil {
+	backends, e3 := r.offered(ctx, command.Binary, "-chardev")
+	if err := errors.Join(e1, e2, e3); err != nil {
 		return err
 	}
 	var missing []error
+	if slices.Contains(command.Args, "-spice") && !slices.Contains(backends, "spicevmc") {
+		missing = append(missing, fmt.Errorf("vga: QEMU %s lacks the module for SPICE; install qemu-system-modules-spice, or choose another display", version))
+	}
 	if !slices.Contains(models, cpu) && cpu != "host" { // which is listed only for the node's architecture
 		missing = append(missing, fmt.Errorf("cpu: QEMU %s lacks the model %s; choose an older model, or install a newer QEMU, such as that of trixie-backports", version, cpu))
 	}

@@ -16,7 +16,7 @@ func ofGuest(g layout.Guest, content string) []text.Error {
 	if !strings.HasSuffix(config.Main.Get("hookscript"), ".pl") {
 		return nil
 	}
-	return []text.Error{{File: g.Path(), Key: "hookscript", Message: "the script cannot use the Perl modules of Proxmox VE (PVE::...); let it call qm or pvesh instead"}}
+	return []text.Error{{File: g.Path(), Key: "hookscript", Message: "the start fails if the script uses the Perl modules of Proxmox VE (PVE::...); let it call qm or pvesh instead"}}
 }
 
 // Distribute adds the differences of each guest's file to the verdict on that guest, unless the verdict
