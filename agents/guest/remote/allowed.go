@@ -15,10 +15,14 @@ func (s *session) allowed(c *guest.Config) error {
 	if err != nil {
 		return err
 	}
-	return Admission{
+	err = Admission{
 		Authorizer: privilege.Authorizer{Call: call, Tree: s.Tree, Storages: s.Catalog, Kind: s.Kind, VMID: s.VMID},
 		Local:      s.verbs.Local, Sent: s.made, Bridge: func(name string) error { return s.may(KeyBridges, name) },
 	}.Check(c)
+	if err != nil {
+		return fmt.Errorf("%w; root can move such a guest by a backup, or by its file on shared storage", err)
+	}
+	return nil
 }
 
 // An Admission decides on a configuration that comes from another cluster.
