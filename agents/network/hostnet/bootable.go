@@ -10,9 +10,9 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"etcpve/agents/kit/netdump"
 	"etcpve/agents/network/links/dhcp"
 	"etcpve/agents/network/links/spec"
-	"etcpve/agents/network/netdump"
 	"etcpve/agents/network/reach"
 )
 

@@ -17,8 +17,8 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/netdump"
 	"etcpve/agents/kit/tx"
-	"etcpve/agents/network/netdump"
 	"etcpve/cfs/format/hostfiles"
 	"etcpve/cfs/format/interfaces"
 	"etcpve/cfs/format/view"

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/net/ipv6"
 	"golang.org/x/sys/unix"
 
+	"etcpve/agents/kit/netdump"
 	"etcpve/agents/kit/wait"
-	"etcpve/agents/network/netdump"
 )
 
 // A probe is repeated until it is answered or its time is over.

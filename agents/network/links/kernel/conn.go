@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"etcpve/agents/kit/host"
-	"etcpve/agents/network/netdump"
+	"etcpve/agents/kit/netdump"
 )
 
 // A Conn is a connection to the kernel, for one goroutine.

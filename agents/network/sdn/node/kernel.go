@@ -14,8 +14,8 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
+	"etcpve/agents/kit/netdump"
 	"etcpve/agents/network/bridgeport"
-	"etcpve/agents/network/netdump"
 	"etcpve/agents/network/sdn/generate"
 	"etcpve/agents/network/sdn/guestport"
 	"etcpve/cfs/format/sdn"

@@ -11,7 +11,7 @@ import (
 	"github.com/vishvananda/netlink/nl"
 
 	"etcpve/agents/kit/method"
-	"etcpve/agents/network/netdump"
+	"etcpve/agents/kit/netdump"
 	"etcpve/agents/network/sdn/probe"
 	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/sdn"

@@ -13,8 +13,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"etcpve/agents/kit/netdump"
 	"etcpve/agents/network/bridgeport"
-	"etcpve/agents/network/netdump"
 	"etcpve/agents/network/sdn/generate"
 	"etcpve/cfs/format/view"
 )

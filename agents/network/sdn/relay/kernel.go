@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"etcpve/agents/kit/host"
-	"etcpve/agents/network/netdump"
+	"etcpve/agents/kit/netdump"
 	"etcpve/agents/network/sdn/generate"
 )
 
