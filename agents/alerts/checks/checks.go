@@ -77,6 +77,7 @@ func All(o Options) []Check {
 		{Name: "files", Every: 20 * time.Second, IsSlow: true, Look: (&fileCheck{Options: o}).look},
 		{Name: "unsafe defaults", Every: 20 * time.Second, IsSlow: true, Look: (&defaultsCheck{Options: o}).look},
 		{Name: "cluster links", Every: 20 * time.Second, IsSlow: true, Look: o.links},
+		{Name: "bonds", Every: 20 * time.Second, IsSlow: true, Look: o.bonds},
 		{Name: "cluster status", Every: time.Minute, Delay: time.Minute, IsSlow: true, Look: o.clusterStatus},
 		{Name: "backups", Every: time.Minute, IsSlow: true, Look: (&backupCheck{Options: o}).look},
 		{Name: "thin pools", Every: time.Minute, IsSlow: true, Look: o.thinPools},

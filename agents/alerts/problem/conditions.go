@@ -29,6 +29,7 @@ const (
 	AgentFailed         = "agent-failed"
 	APIBlocked          = "api-blocked"
 	BackupOverdue       = "backup-overdue"
+	BondDegraded        = "bond-degraded"
 	BtrfsDegraded       = "btrfs-degraded"
 	CephHealth          = "ceph-health"
 	CertificateExpiring = "certificate-expiring"
@@ -89,6 +90,9 @@ var Conditions = map[string]Condition{
 	BackupOverdue: {Severity: Warning, Action: Notify, Unit: "hours", Threshold: 24,
 		Meaning: "A backup job was due that long ago, and its storage has no backup of the guest since. Jobs with a dumpdir or a disabled storage are not checked.",
 		Advice:  "Read the job's last result in /etc/pve/.status/jobs.cfg, and back the guest up with: vzdump {vmid} --storage {storage}"},
+	BondDegraded: {Severity: Warning, Action: Notify, Duration: 45,
+		Meaning: "A member of a bond is missing, has no link, or is left out by LACP, so the next failure may cut the node off.",
+		Advice:  "Check the cable, the switch port and the card of that member on node {node}, or remove it from the bond."},
 	BtrfsDegraded: {Severity: Error, Action: Notify,
 		Meaning: "A device of a mounted btrfs file system is missing, or writes to it have failed since its error counters were reset.",
 		Advice:  "Find the disk on node {node} with 'btrfs filesystem show {object}', and repair the mirror as in etcpve-install(7)."},

@@ -8,7 +8,7 @@ import (
 // AlertsFile is the path of Alerts.
 const AlertsFile = "alerts.cfg"
 
-const alertConditions = "agent-failed api-blocked backup-overdue btrfs-degraded ceph-health certificate-expiring certificate-unusable " +
+const alertConditions = "agent-failed api-blocked backup-overdue bond-degraded btrfs-degraded ceph-health certificate-expiring certificate-unusable " +
 	"clock-skew cluster-fault disk-errors disk-failing disk-worn file-failed file-pending " +
 	"file-system-errors file-warning git-drift guest-crashed guest-emulated guest-io-error guest-without-file ha-error ha-guest-down ha-inactive ha-stopped " +
 	"ha-unprotected job-failed link-down no-backup-job node-offline not-checked " +

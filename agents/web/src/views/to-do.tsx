@@ -36,6 +36,7 @@ const nodeViews: Record<string, string> = {
 	"unclean-boot": "journal",
 	"unsafe-default": "console",
 	"watchdog-failed": "maintenance",
+	"bond-degraded": "network",
 	"btrfs-degraded": "disks",
 	"certificate-expiring": "certificates",
 	"certificate-unusable": "certificates",
