@@ -8,6 +8,7 @@ import (
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/inherited"
+	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/unsafedefault"
 	"etcpve/cfs/format/view"
@@ -102,6 +103,7 @@ func (k *Keeper) savedConfiguration(c *command.Command) (path string, content []
 		path, content = c.To, e.Data
 	}
 	_, hasFormat := format.FileOf(path)
+	hasFormat = hasFormat || path == sdn.RunningFile // only programs write it
 	_, isPower := layout.PowerOf(path)
 	return path, content, hasFormat && !isPower && !tasks.IsRequest(path) && path != inherited.File
 }

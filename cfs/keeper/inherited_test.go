@@ -1,12 +1,14 @@
 package keeper
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
 	"etcpve/cfs/command"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/inherited"
+	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
@@ -86,4 +88,26 @@ func TestAnEntryEndsWithItsObjectButNotWithItsFile(t *testing.T) {
 	n.remove(inherited.File)
 	n.wait(keyDelay)
 	n.wantSkipped("the list was removed", oldSkipped[0], oldSkipped[3])
+}
+
+func TestCardsAndZonesOfAnOlderTreeAreInheritedUntilTheyGo(t *testing.T) {
+	const (
+		on, config = "[OPTIONS]\nenable: 1\npolicy_out: DROP\n", "nodes/n1/qemu-server/100.conf"
+		bridged    = "net0: virtio,bridge=vmbr0,firewall=1\n"
+		zone       = `{"zones":{"ids":{"lab":{"type":"simple"}}},"vnets":{"ids":{"lan":{"type":"vnet","zone":"lab"}}},
+			"subnets":{"ids":{"lab-10.1.0.0-24":{"type":"subnet","vnet":"lan","gateway":"10.1.0.1"}}}}`
+	)
+	n := newNode(t, layout.ClusterFirewall, on, "firewall/100.fw", on, config, bridged+"net1: virtio\n", sdn.RunningFile, zone)
+	wantEntries := func(when, want string) {
+		t.Helper()
+		if entries, err := inherited.Parse(n.read(inherited.File)); fmt.Sprint(entries) != want || err != nil {
+			t.Errorf("%s: got %v, %v; want %s", when, entries, err, want)
+		}
+	}
+	n.save(config, bridged+"net1: virtio\nnet2: virtio,bridge=vmbr0,firewall=1\nnet3: virtio\n")
+	wantEntries("two more cards", "[unfiltered-tags 100/net0 unrestricted-card 100/net1 open-forwarding lab]")
+	n.save(config, bridged)
+	n.save(sdn.RunningFile, "{}")
+	n.save(sdn.RunningFile, zone)
+	wantEntries("a card was removed, and the zone replaced", "[unfiltered-tags 100/net0]")
 }

@@ -28,6 +28,15 @@ type Kind string
 const (
 	// SkippedRule is a firewall rule or IP set entry with a missing name that is skipped, instead of failing closed.
 	SkippedRule Kind = "skipped-rule"
+
+	// UnfilteredCard is a card without the key firewall, in a guest whose firewall is in force. It is never recorded.
+	UnfilteredCard Kind = "unfiltered-card"
+	// UnfilteredTags is a card or VNet whose firewall lets frames with a VLAN tag pass.
+	UnfilteredTags Kind = "unfiltered-tags"
+	// UnrestrictedCard is a VM's card without a bridge that ignores an outgoing policy of DROP or REJECT.
+	UnrestrictedCard Kind = "unrestricted-card"
+	// OpenForwarding is an SDN zone whose nodes route between all their networks.
+	OpenForwarding Kind = "open-forwarding"
 )
 
 // An Entry is a line of File.
@@ -42,6 +51,9 @@ func (e Entry) String() string { return string(e.Kind) + " " + e.Object }
 // OfGuest returns the name of a part of a guest, such as "net0". Its entry follows the guest into the
 // trash, and to another VMID.
 func OfGuest(vmid uint32, part string) string { return fmt.Sprint(vmid, "/", part) }
+
+// OfVNet returns the name of a VNet's firewall.
+func OfVNet(name string) string { return "vnet/" + name }
 
 // Guest is the inverse of OfGuest. The VMID is 0 for an object that belongs to no guest.
 func (e Entry) Guest() (vmid uint32, part string) {

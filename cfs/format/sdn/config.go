@@ -65,6 +65,14 @@ func (z Zone) HoldsGateways() bool {
 	return z.Type == "simple" || z.Type == "evpn" || z.Type == "bridge" || z.AnycastGateway
 }
 
+// NeedsForwarding reports whether a subnet of the zone needs its nodes to forward IP packets.
+func (z Zone) NeedsForwarding(s Subnet) bool {
+	if z.Type == "bridge" {
+		return s.SNAT || len(s.PortForwards) > 0
+	}
+	return s.Gateway.IsValid() && (z.HoldsGateways() || z.DHCP != "" && s.DHCPServer == s.Gateway)
+}
+
 // A VNet is a bridge to which guests connect.
 type VNet struct {
 	Section

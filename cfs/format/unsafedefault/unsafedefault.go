@@ -35,6 +35,10 @@ type Place struct {
 // Table has a row for each default.
 var Table = []Default{
 	skippedRules,
+	unfilteredCards,
+	unfilteredTags,
+	unrestrictedCards,
+	openForwarding,
 }
 
 // A Finding is a place that behaves by an unsafe default.
