@@ -36,6 +36,8 @@ type Desired struct {
 	file     *guest.Config // nil if there is none
 	inputs   readiness.Files
 	keep     bool // what waits goes on waiting
+
+	restricted []string // keys of the NICs that must reach nothing
 }
 
 // Desired reads the configuration and the power file of a VM.
@@ -51,6 +53,9 @@ func (a *Agent) Desired(v *view.View, key string) (Desired, error) {
 	}
 	if err == nil {
 		d.inputs, err = readiness.Read(v, d.file)
+	}
+	if err == nil {
+		d.restricted, err = restrictedNICs(v, vmid, d.Config)
 	}
 	if err != nil {
 		return d, fmt.Errorf("vm %d: %w", vmid, err)

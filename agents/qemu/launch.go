@@ -27,6 +27,7 @@ import (
 	"etcpve/agents/qemu/prepare/tpm"
 	"etcpve/agents/storage/hints"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/view"
 )
 
 // start brings a VM up: QEMU with its CPUs halted, then what can only be set
@@ -140,7 +141,7 @@ func (a *Agent) buildOn(ctx context.Context, vmid uint32, d Desired, from state.
 	}
 	g.PCI, g.Resumes = devices, from.Waits()
 	command, err = cmdline.Build(g, facts)
-	command.Args = from.Arguments(command.Args)
+	command.Args, command.Restricted = from.Arguments(command.Args), g.Restricted
 	return command, err
 }
 
@@ -149,11 +150,15 @@ func (a *Agent) failStart(ctx context.Context, vmid uint32, action Action, err e
 	return errors.Join(err, a.reap(ctx, vmid, action))
 }
 
-// laidOut is guestOf with the VM's PCI layout, as every command line and every device needs it.
+// laidOut is guestOf with the VM's PCI layout and restricted NICs, as every command line and every device needs it.
 func (a *Agent) laidOut(ctx context.Context, vmid uint32, c cmdline.Config) (g cmdline.Guest, err error) {
 	c = maps.Clone(c)
-	c[pcilayout.Key], err = pcilayout.Of(a.Tree, vmid, c[pcilayout.Key])
-	return a.guestOf(ctx, vmid, c), err
+	if c[pcilayout.Key], err = pcilayout.Of(a.Tree, vmid, c[pcilayout.Key]); err != nil {
+		return g, err
+	}
+	g = a.guestOf(ctx, vmid, c)
+	g.Restricted, err = restrictedNICs(view.Dir(a.Tree), vmid, c)
+	return g, err
 }
 
 // guestOf binds a configuration to the node's volumes.

@@ -106,7 +106,9 @@ func (a *Agent) shareAtStart(ctx context.Context, vmid uint32, config cmdline.Co
 
 // change applies one change to a running VM and notes it in its record.
 func (a *Agent) change(ctx context.Context, vmid uint32, action Action) error {
-	return a.changeOn(ctx, vmid, a.machine(vmid, action.Desired.Config), action)
+	machine := a.machine(vmid, action.Desired.Config)
+	machine.Restricted = action.Desired.restricted
+	return a.changeOn(ctx, vmid, machine, action)
 }
 
 func (a *Agent) changeOn(ctx context.Context, vmid uint32, machine apply.Machine, action Action) error {
@@ -143,6 +145,7 @@ func (a *Agent) changeOn(ctx context.Context, vmid uint32, machine apply.Machine
 		}
 	}
 	return a.records().Update(vmid, func(r *record.Record) {
+		r.SetBlock(c.Key, blockAfter(action, r.Blocked[c.Key]))
 		if c.Do == hotplug.Balloon {
 			r.Balloon = c.MiB
 		}

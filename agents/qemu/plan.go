@@ -13,8 +13,10 @@ import (
 
 // The steps besides those of package power.
 const (
-	Change    power.Verb = "change"    // hot-plugs a setting
-	Reconnect power.Verb = "reconnect" // puts a NIC back into its bridge
+	Change     power.Verb = "change"    // hot-plugs a setting
+	Reconnect  power.Verb = "reconnect" // puts a NIC back into its bridge
+	BlockNIC   power.Verb = "block NIC" // takes down the link of a NIC without a bridge, for the firewall
+	UnblockNIC power.Verb = "unblock NIC"
 
 	KeepForBackup power.Verb = "keep QEMU for the backup" // takes the place of the clean-up
 	BootAgain     power.Verb = "start in the backup's QEMU"
@@ -25,7 +27,7 @@ type Action struct {
 	power.Transition
 	Desired Desired         // what it is a step towards
 	Change  hotplug.Action  // of a Change
-	Port    bridgeport.Port // of a Reconnect
+	Port    bridgeport.Port // of a Reconnect; of BlockNIC and UnblockNIC, only its key
 }
 
 // String is the action as it is printed and logged.
@@ -72,6 +74,8 @@ func plan(d Desired, s State) (actions []Action, run power.Decision) {
 			run.Pending = append(run.Pending, reconcile.Pending{Key: c.Key, Reason: "VM is locked (" + lock + ")"})
 		}
 	}
+	blocks, waiting := planBlocks(d, s.Record)
+	actions, run.Pending = append(blocks, actions...), append(run.Pending, waiting...)
 	if len(actions) == 0 { // a change may move the NIC
 		for _, p := range s.Findings.Detached {
 			actions = append(actions, Action{Transition: power.Transition{Verb: Reconnect, Reason: p.Key + " has left bridge " + p.Bridge}, Desired: d, Port: p})

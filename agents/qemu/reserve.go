@@ -37,6 +37,9 @@ func (a *Agent) raise(ctx context.Context, vmid uint32, action Action, d Desired
 	}
 	// Written first, so that whatever ends this agent now, the next one finds its VM.
 	rec := record.Record{Config: d.Config, Accel: accel, ProxmoxMachine: from.ProxmoxMachine(), Warnings: command.Warnings, Confinement: describeConfinement(command)}
+	for _, key := range command.Restricted {
+		rec.SetBlock(key, record.Restricted)
+	}
 	if command.LargerStore {
 		rec.Config = maps.Clone(d.Config)
 		rec.Config["efidisk0"] = withLargerStore(d.Config["efidisk0"])

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"etcpve/agents/kit/method"
+	"etcpve/cfs/format/cardfilter"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/sdn"
@@ -40,7 +41,8 @@ func (a authorization) resources(key string, before, after *guest.Section) error
 		sections = []*guest.Section{before, after}
 	}
 	for _, s := range sections {
-		if value, set := s.Lookup(key); set {
+		// Only a new card without a bridge needs a privilege, so that whoever has one can change and remove it.
+		if value, set := s.Lookup(key); set && !(a.isUserMode(key, value) && a.isUserMode(key, before.Get(key))) {
 			more, err := a.needsOf(key, value)
 			if err != nil {
 				return err
@@ -157,18 +159,28 @@ func (j Authorizer) cpu(_, value string) ([]method.Need, error) {
 	return mapping("cpu/" + name)
 }
 
-// network needs a bridge, or the VLANs of it that a NIC is in.
+// isUserMode reports whether a setting is a VM's card without a bridge.
+func (j Authorizer) isUserMode(key, value string) bool {
+	n, err := guest.ParseNet(j.Kind, key, value)
+	return err == nil && cardfilter.IsUserMode(n)
+}
+
+// network needs a bridge, or the VLANs of it that a NIC is in. A VM's card without a bridge reaches
+// all networks of the node, and so needs their zone.
 func (j Authorizer) network(key, value string) (needs []method.Need, err error) {
 	n, err := guest.ParseNet(j.Kind, key, value)
-	if err != nil || n.Bridge == "" {
+	if err != nil {
 		return nil, err
+	}
+	if n.Bridge == "" && !cardfilter.IsUserMode(n) {
+		return nil, nil
 	}
 	zones, err := zonesOf(j.Tree, n.Bridge)
 	if err != nil {
 		return nil, err
 	}
 	tags := vlanTags(n.Options["trunks"] + ";" + n.Options["tag"])
-	if len(tags) == 0 {
+	if len(tags) == 0 || n.Bridge == "" {
 		return []method.Need{useIn(zones, n.Bridge)}, nil
 	}
 	for _, tag := range tags {
@@ -204,10 +216,10 @@ func UseOfBridge(tree, bridge string) (method.Need, error) {
 	return useIn(zones, bridge), err
 }
 
-// useIn returns the privilege to use BRIDGE or BRIDGE/TAG in one of some zones.
+// useIn returns the privilege to use BRIDGE or BRIDGE/TAG in one of some zones, or with "" a whole zone.
 func useIn(zones []string, network string) (need method.Need) {
 	for _, zone := range zones {
-		need.Or = append(need.Or, method.On(sdn.VNetPath(zone, network), "SDN.Use")...)
+		need.Or = append(need.Or, method.On(strings.TrimSuffix(sdn.VNetPath(zone, network), "/"), "SDN.Use")...)
 	}
 	return need
 }

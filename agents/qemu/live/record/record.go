@@ -54,6 +54,30 @@ type Record struct {
 	Trim      bool `json:"trim,omitempty"`      // a live migration has copied its disks, which the guest is to trim once it runs
 
 	SwitchedOff bool `json:"switchedOff,omitempty"` // the guest is off, and its QEMU stays for a backup
+
+	Blocked map[string]Block `json:"blocked,omitempty"` // the NICs without a bridge that reach nothing, by key
+}
+
+// A Block is how a NIC is kept from reaching anything.
+type Block string
+
+// The blocks. QEMU takes restrict=on only when it creates a NIC, so one that exists has its link taken down.
+const (
+	Open       Block = ""
+	Restricted Block = "restricted"
+	LinkDown   Block = "link down"
+)
+
+// SetBlock notes how a NIC is blocked.
+func (r *Record) SetBlock(key string, b Block) {
+	if b == Open {
+		delete(r.Blocked, key)
+		return
+	}
+	if r.Blocked == nil {
+		r.Blocked = map[string]Block{}
+	}
+	r.Blocked[key] = b
 }
 
 // IsStartable reports whether the guest is off, and a reset would boot it in the QEMU that stays for a backup.

@@ -80,6 +80,8 @@ type Guest struct {
 
 	Resumes bool // it goes on from a saved state instead of booting
 
+	Restricted []string // keys of the NICs without a bridge that must reach nothing
+
 	// PCI are the devices that the node has reserved for it, by key. Without them, each key gets its first choice.
 	PCI map[string]PCIAssignment
 }
@@ -97,6 +99,8 @@ type Command struct {
 	PCI      []PCIRequest      // to reserve and bind first
 	CPUs     string            // of the node that QEMU may use, as a list; "" for all
 	Warnings []string          // what this QEMU cannot do as configured: "key: reason"
+
+	Restricted []string // as in Guest
 
 	LargerStore bool // efidisk0 gets efitype=4m, because the node has no other firmware
 

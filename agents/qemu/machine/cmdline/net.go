@@ -135,7 +135,7 @@ func (b *builder) netdev(key string, o Options, queues int) qdev.Device {
 			name = fmt.Sprintf("vm%d", b.VMID)
 		}
 		d := qdev.New("user", "id", key, "hostname", name)
-		if b.host.Sealed {
+		if b.host.Sealed || slices.Contains(b.Restricted, key) {
 			d = d.With("restrict", true)
 		}
 		return d

@@ -14,6 +14,7 @@ func (m Machine) nicOf(ctx context.Context, key string) (cmdline.NIC, cmdline.Co
 	if err != nil {
 		return cmdline.NIC{}, nil, err
 	}
+	g.Restricted = m.Restricted
 	n, err := cmdline.NICOf(g, facts, key)
 	return n, g.Config, err
 }

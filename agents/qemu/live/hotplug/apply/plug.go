@@ -45,8 +45,10 @@ type Machine struct {
 	CloudInit func(ctx context.Context, key, setting string) (put func() error, err error)
 	// Share gives QEMU its share of the node's CPUs.
 	Share func(ctx context.Context, config cmdline.Config) error
-	Ports Ports
-	Log   *slog.Logger
+	// Restricted are the keys of the NICs without a bridge that must reach nothing once they are plugged.
+	Restricted []string
+	Ports      Ports
+	Log        *slog.Logger
 }
 
 // Apply carries one change out. It is not done yet if the guest still holds the
