@@ -42,6 +42,12 @@ func (c *Compiler) Compile(in Input) (*Ruleset, []text.Error) {
 			Table{Family: family, Name: "raw", Chains: rawChains(&in, family, problems)})
 	}
 	r.Tables = append(r.Tables, Table{Family: Bridge, Name: "filter", Chains: frameChains(&in, parts)})
+	if scope := in.tagScope(); in.DropsTaggedFrames() {
+		r.dropTags(scope)
+	} else if !scope.isEmpty() {
+		r.filterTags(scope)
+	}
+	slices.SortFunc(r.Kernel, func(a, b Setting) int { return cmp.Compare(a.Name, b.Name) })
 	return r, problems.list
 }
 
@@ -185,7 +191,6 @@ func settings(host *fw.Document) []Setting {
 	} {
 		list = append(list, Setting{"net/netfilter/" + s.option, option(host, s.option, s.preset)})
 	}
-	slices.SortFunc(list, func(a, b Setting) int { return cmp.Compare(a.Name, b.Name) })
 	return list
 }
 

@@ -90,7 +90,7 @@ func TestRulesAreWrittenAsTheToolsTakeThem(t *testing.T) {
 			firewall.IPv6, "filter", "PVEFW-HOST-IN", []string{"-A PVEFW-HOST-IN -p ipv6-icmp -m icmp6 --icmpv6-type echo-request -j RETURN"}},
 		{"what the node routes", node(on+"policy_forward: DROP\n[RULES]\nFORWARD ACCEPT -i vmbr1 -dest 10.0.0.0/8\n", "", ""),
 			firewall.IPv4, "filter", "PVEFW-HOST-FWD", []string{
-				"-A PVEFW-HOST-FWD -i vmbr1 -d 10.0.0.0/8 -j RETURN", "-A PVEFW-HOST-FWD -j DROP"}},
+				"-A PVEFW-HOST-FWD -i vmbr1 -d 10.0.0.0/8 -g PVEFW-SET-ACCEPT-MARK", "-A PVEFW-HOST-FWD -j DROP"}},
 	} {
 		got, from := lines(t, c.in, c.family, c.table, c.chain), 0
 		for _, want := range c.want {

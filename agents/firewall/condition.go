@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"etcpve/agents/kit/packetmark"
 )
 
 // inInterface and outInterface are names of interfaces; a bridge stands for
@@ -225,7 +227,7 @@ const allFlags = "FIN,SYN,RST,PSH,ACK,URG"
 // marked holds for packets that a chain accepted, see setMark.
 type marked struct{}
 
-func (marked) String() string                   { return "-m mark --mark " + markBit }
+func (marked) String() string                   { return "-m mark --mark " + packetmark.Accepted }
 func (marked) Holds(p *Packet, _ *Ruleset) bool { return p.marked }
 
 // limited holds only so often: for logs. The simulator's packet is the first.

@@ -16,6 +16,7 @@ func (b *builder) forward() {
 		c.add(jump(chainLocal), inInterface("fwbr+"), routed{})
 	}
 	b.vnets(&c)
+	c.add(clearMark, routed{})
 	if option(b.in.Host, "enable", "1") != "0" {
 		c.add(jump("PVEFW-HOST-FWD"), routed{})
 		b.hostForward()
@@ -27,7 +28,9 @@ func (b *builder) forward() {
 func (b *builder) hostForward() {
 	p := b.hostPassage("PVEFW-HOST-FWD", "forward", func(name string) Condition { return inInterface(name) })
 	var c Chain
-	b.hostRules(&c, p)
+	marking := p
+	marking.accept = follow(chainSetMark)
+	b.hostRules(&c, marking)
 	b.guardPeers(&c)
 	b.policy(&c, p, policyOf(b.in.Cluster, "policy_forward"))
 	b.chains[p.chain] = c

@@ -46,3 +46,9 @@ func (c arpSource) String() string {
 func (c arpSource) Holds(p *Packet, _ *Ruleset) bool {
 	return p.FrameType == "ARP" && netip.Prefix(c).Contains(p.Source)
 }
+
+// frameForNode holds for frames to the MAC address of the bridge.
+type frameForNode struct{}
+
+func (frameForNode) String() string                   { return "--pkttype-type host" }
+func (frameForNode) Holds(p *Packet, _ *Ruleset) bool { return !p.Bridged }

@@ -9,7 +9,7 @@ import (
 // frameChains builds the rules of layer 2: they see what is neither IPv4 nor
 // IPv6, such as ARP, by which a guest could take another's address.
 func frameChains(in *Input, parts []part) map[string]Chain {
-	if option(in.Cluster, "ebtables", "1") == "0" {
+	if !in.usesEbtables() {
 		return nil
 	}
 	// What leaves a chain at its end would be accepted by the whole table.
@@ -42,6 +42,9 @@ func framesOf(in *Input, g Guest, n NIC, chains map[string]Chain) {
 		name := g.Port(n) + "-OUT-ARP"
 		c.add(jump(name), frameType("ARP"))
 		chains[name] = arpChain(filterMembers(in, g, n))
+		if in.filtersTags(g, n) { // ebtables cannot read the addresses of ARP behind a tag
+			c.add(drop, customerTag, behindTag("0806"))
+		}
 	}
 	if list := option(g.Rules, "layer2_protocols", ""); list != "" {
 		name := g.Port(n) + "-OUT-PROTO"

@@ -106,7 +106,7 @@ func (b *builder) leaving(g Guest, n NIC) {
 }
 
 func (b *builder) guestPassage(g Guest, n NIC, way string) passage {
-	net := fmt.Sprintf("net%d", n.Number)
+	net := n.Key()
 	return passage{
 		chain: g.Port(n) + ending[way], vmid: g.VMID, way: way,
 		level: option(g.Rules, "log_level_"+way, noLog),

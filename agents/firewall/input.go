@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 
+	"etcpve/cfs/format/cardfilter"
 	fw "etcpve/cfs/format/firewall"
 	"etcpve/cfs/format/inherited"
 )
@@ -12,9 +13,9 @@ import (
 // are nil.
 type Input struct {
 	Cluster, Host *fw.Document
-	Vanished      *fw.Document     // the last definitions of what left cluster.fw and is still named
+	Vanished      *fw.Document    // the last definitions of what left cluster.fw and is still named
 	Inherited     *inherited.List // the rules and cards that keep an old default
-	Guests        []Guest          // of this node
+	Guests        []Guest         // of this node
 	VNets         []VNet
 	Node          Node
 }
@@ -35,7 +36,13 @@ type NIC struct {
 	Bridge    string
 	Firewall  bool           // the firewall=1 of the guest's configuration
 	Addresses []netip.Prefix // those that a container's file sets, and those that the IPAM has for it
+
+	IsExempt    bool // it says firewall=0
+	HasNoBridge bool // unlike an empty Bridge, which may be unknown
 }
+
+// Key returns the NIC's key in the guest's configuration.
+func (n NIC) Key() string { return fmt.Sprint("net", n.Number) }
 
 // A VNet is a virtual network with rules of its own for what passes through it.
 type VNet struct {
@@ -55,6 +62,10 @@ type Node struct {
 	Masqueraded   []netip.Prefix // SDN subnets whose packets leave with the node's address
 
 	MissingHelpers []string // that host.fw asks for, and the kernel lacks
+
+	// VLANsWithOwnMAC are the node's VLAN interfaces on a bridge whose MAC address is not the bridge's. If the kernel showed
+	// tagged frames to iptables, their packets would arrive without their connections, and be dropped as invalid.
+	VLANsWithOwnMAC []string
 }
 
 // A Ring is one network of the cluster, as one node sees it.
@@ -102,6 +113,14 @@ func (g Guest) ports() (list []NIC) {
 
 // filtered reports whether the guest's rules are in force.
 func (g Guest) filtered() bool { return option(g.Rules, "enable", "0") != "0" }
+
+// IsUserMode reports whether QEMU makes the connections of a NIC itself, so that none of the guest's rules sees them.
+func (g Guest) IsUserMode(n NIC) bool { return n.HasNoBridge && !g.Container }
+
+// IsRestricted reports whether a user-mode NIC reaches nothing. The agent of VMs enforces that.
+func (in *Input) IsRestricted(g Guest, n NIC) bool {
+	return g.IsUserMode(n) && !n.IsExempt && cardfilter.Of(in.Cluster, g.Rules).Restricts(in.Inherited, g.VMID, n.Key())
+}
 
 // option returns the value of an option of a document that may be missing.
 // Empty values are as good as none.

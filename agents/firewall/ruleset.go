@@ -16,6 +16,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"etcpve/agents/kit/packetmark"
 )
 
 // A Ruleset is everything a node's kernel has to hold for the firewall. The
@@ -40,7 +42,7 @@ const (
 // A Table holds the firewall's chains in one table of the kernel.
 type Table struct {
 	Family Family
-	Name   string // filter or raw
+	Name   string // filter, raw or, of the family Bridge, nat
 	Chains map[string]Chain
 
 	AppendsInput bool // the jump in INPUT follows the rules of other programs
@@ -70,6 +72,7 @@ var hooks = map[Family]map[string][]Hook{
 	IPv6: ipHooks,
 	Bridge: {
 		"filter": {{From: "FORWARD", To: "PVEFW-FORWARD"}},
+		"nat":    {{From: "PREROUTING", To: "PVEFW-PREROUTING"}},
 	},
 }
 
@@ -145,16 +148,10 @@ var (
 	giveWay = Target{Name: "RETURN"}
 )
 
-// The mark by which a chain tells its caller that a packet is accepted. One bit
-// of the mark is the firewall's, the others are left to the administrator.
-const (
-	markBit   = "0x80000000/0x80000000"
-	unmarkBit = "0x00000000/0x80000000"
-)
-
+// The targets by which a chain tells its caller whether it accepts a packet.
 var (
-	setMark   = Target{Name: "MARK", Options: "--set-mark " + markBit}
-	clearMark = Target{Name: "MARK", Options: "--set-mark " + unmarkBit}
+	setMark   = Target{Name: "MARK", Options: "--set-mark " + packetmark.Accepted}
+	clearMark = Target{Name: "MARK", Options: "--set-mark " + packetmark.NotAccepted}
 )
 
 // jump goes through a chain and comes back if that decides nothing.

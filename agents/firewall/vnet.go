@@ -3,8 +3,8 @@ package firewall
 func (v VNet) chain() string { return "PVEFW-VNET-" + v.Name }
 
 // filteredVNets returns the VNets whose rules are enabled.
-func (b *builder) filteredVNets() (list []VNet) {
-	for _, v := range b.in.VNets {
+func (in *Input) filteredVNets() (list []VNet) {
+	for _, v := range in.VNets {
 		if option(v.Rules, "enable", "0") != "0" {
 			list = append(list, v)
 		}
@@ -15,7 +15,7 @@ func (b *builder) filteredVNets() (list []VNet) {
 // vnets builds the chain of each VNet, and sends it the packets that cross its bridge or are routed
 // into or out of it.
 func (b *builder) vnets(forward *Chain) {
-	for _, v := range b.filteredVNets() {
+	for _, v := range b.in.filteredVNets() {
 		p := passage{
 			chain: v.chain(), way: "forward", accept: giveWay, marked: giveWay,
 			level: option(v.Rules, "log_level_forward", noLog),
@@ -27,7 +27,7 @@ func (b *builder) vnets(forward *Chain) {
 		b.policy(&c, p, policyOf(v.Rules, "policy_forward"))
 		b.chains[p.chain] = c
 
-		forward.add(jump(p.chain), inInterface(v.Name), bridged{})
+		forward.add(jump(p.chain), outInterface(v.Name), bridged{}) // a tagged frame may come in by a VLAN interface
 		if v.Applied {
 			forward.add(jump(p.chain), inInterface(v.Name), routed{})
 			forward.add(jump(p.chain), outInterface(v.Name), routed{})
@@ -39,7 +39,7 @@ func (b *builder) vnets(forward *Chain) {
 // the SDN's own services are exempt: a VNet's rules must not block SSH and the API of the node.
 func (b *builder) hostVNets(host *Chain, p passage, on func(name string) Condition) {
 	var jumps, c Chain
-	for _, v := range b.filteredVNets() {
+	for _, v := range b.in.filteredVNets() {
 		if v.Applied {
 			jumps.add(jump(v.chain()), on(v.Name))
 		}

@@ -152,10 +152,15 @@ func (r *Reader) gather() (f Facts, err error) {
 	}
 	f.Waiting = f.Waiting || r.removed.waiting
 	f.Input.Node, e = r.node()
+	err = errors.Join(err, e)
+	if len(r.ruled)+len(f.VNets) > 0 { // otherwise no tagged frame is filtered
+		f.Input.Node.VLANsWithOwnMAC, e = vlansWithOwnMAC()
+		err = errors.Join(err, e)
+	}
 	r.addSDN(&f)
 	f.Input.Node.Openings = slices.Concat(f.Input.Node.Openings, cephOpenings(string(r.texts.Content[cephcluster.File])),
 		memberOpenings(f.Input.Node.Rings, string(r.texts.Content[datacenter.File])))
-	return f, errors.Join(err, e)
+	return f, err
 }
 
 // TakeNotices returns what was found out since the last call about running guests whose rule

@@ -90,6 +90,7 @@ func nicOf(number int, value string) (firewall.NIC, bool) {
 			n.Bridge = p.Value
 		case "firewall":
 			n.Firewall = p.Value != "" && !slices.Contains([]string{"0", "no", "off", "false"}, strings.ToLower(p.Value))
+			n.IsExempt = p.Value != "" && !n.Firewall
 		case "ip", "ip6":
 			if a, err := netip.ParsePrefix(p.Value); err == nil {
 				n.Addresses = append(n.Addresses, a)
@@ -101,5 +102,6 @@ func nicOf(number int, value string) (firewall.NIC, bool) {
 			}
 		}
 	}
+	n.HasNoBridge = n.Bridge == ""
 	return n, true
 }

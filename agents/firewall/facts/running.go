@@ -1,7 +1,6 @@
 package facts
 
 import (
-	"fmt"
 	"slices"
 
 	"etcpve/agents/firewall"
@@ -28,7 +27,7 @@ func (r *Reader) withRunning(f *Facts, guests []firewall.Guest) error {
 		settings := r.Running(g.VMID)
 		guests[i].NICs = slices.Clone(g.NICs)
 		for at, configured := range g.NICs {
-			value := settings[fmt.Sprint("net", configured.Number)]
+			value := settings[configured.Key()]
 			n, ok := nicOf(configured.Number, value)
 			if value == "" || !ok || !n.Firewall && !configured.Firewall {
 				continue

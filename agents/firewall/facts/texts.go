@@ -9,6 +9,7 @@ import (
 	"etcpve/cfs/format/cephcluster"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/datacenter"
+	"etcpve/cfs/format/inherited"
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -22,7 +23,8 @@ type Texts struct {
 	Guests  []layout.Guest    // of the node
 }
 
-// ReadTexts reads them from a view. With onlyRuled, the configurations of guests that have no rule file are not read.
+// ReadTexts reads them from a view. With onlyRuled, the configurations of guests that have no rule file
+// are read only if a VNet has one.
 func ReadTexts(v *view.View, node string, onlyRuled bool) (t Texts, err error) {
 	t = Texts{Content: map[string][]byte{}, Ruled: map[uint32]bool{}}
 	list := func(dir string) []string {
@@ -31,6 +33,7 @@ func ReadTexts(v *view.View, node string, onlyRuled bool) (t Texts, err error) {
 		return names
 	}
 	paths := []string{layout.ClusterFirewall, layout.HostFirewallPath(node), corosync.File, sdn.RunningFile, sdn.AddressesFile, cephcluster.File, datacenter.File}
+	paths = append(paths, inherited.File, inherited.RecordedFile) // so that the agent runs when they change
 	for _, name := range list("sdn/firewall") {
 		if networkFile.MatchString(name) {
 			t.VNets, paths = append(t.VNets, name), append(paths, "sdn/firewall/"+name)
@@ -41,10 +44,11 @@ func ReadTexts(v *view.View, node string, onlyRuled bool) (t Texts, err error) {
 			t.Ruled[vmid] = true
 		}
 	}
+	readsAll := !onlyRuled || len(t.VNets) > 0
 	for _, kind := range []layout.Kind{layout.QEMU, layout.LXC} {
 		dir := "nodes/" + node + "/" + kind.Dir()
 		for _, name := range list(dir) {
-			if g, ok := layout.GuestOf(dir + "/" + name); ok && (t.Ruled[g.VMID] || !onlyRuled) {
+			if g, ok := layout.GuestOf(dir + "/" + name); ok && (t.Ruled[g.VMID] || readsAll) {
 				t.Guests, paths = append(t.Guests, g), append(paths, g.Path(), layout.FirewallPath(g.VMID))
 			}
 		}

@@ -110,7 +110,7 @@ func (d *Driver) Apply(ctx context.Context, a Action) error {
 func (d *Driver) hook(ctx context.Context, a Action) error {
 	if a.family == firewall.Bridge {
 		verb := map[kind]string{insertHook: "-I", deleteHook: "-D"}[a.kind]
-		_, err := d.run(ctx, "", "ebtables", verb, a.hook.From, "-j", a.hook.To)
+		_, err := d.run(ctx, "", "ebtables", "-t", a.table, verb, a.hook.From, "-j", a.hook.To)
 		return err
 	}
 	ipt, err := iptables.New(iptables.IPFamily(tools[a.family].protocol), iptables.Path(d.binary(a.family, "")))
@@ -160,6 +160,8 @@ func (d *Driver) run(ctx context.Context, stdin string, argv ...string) (string,
 var knownSettings = []string{
 	"net/bridge/bridge-nf-call-iptables",
 	"net/bridge/bridge-nf-call-ip6tables",
+	"net/bridge/bridge-nf-filter-vlan-tagged",
+	"net/bridge/bridge-nf-pass-vlan-input-dev",
 	"net/ipv4/tcp_syncookies",
 	"net/netfilter/nf_conntrack_max",
 	"net/netfilter/nf_conntrack_tcp_timeout_established",

@@ -1,6 +1,7 @@
 package iptables
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -92,7 +93,8 @@ func TestRemovalLeavesTheRulesOfOthers(t *testing.T) {
 func withoutEmptyTables(text string) string {
 	var b strings.Builder
 	for line := range strings.Lines(text) {
-		if !strings.Contains(line, ":PREROUTING") && !strings.HasSuffix(line, ": COMMIT\n") && !strings.Contains(line, ":OUTPUT") {
+		has := func(part string) bool { return strings.Contains(line, part) }
+		if !slices.ContainsFunc([]string{": *nat\n", ":PREROUTING", ":POSTROUTING", ":OUTPUT", ": COMMIT\n"}, has) {
 			b.WriteString(line)
 		}
 	}

@@ -40,7 +40,7 @@ func (a Action) String() string { return a.summary }
 // change in one transaction; a chain is hooked in when it is complete, and
 // unhooked before it goes. Chains of others are not touched.
 func Plan(want *firewall.Ruleset, have State) (plan []Action) {
-	was := unlessNil(have.rules)
+	was, plan := unlessNil(have.rules), settingsActions(endedSettings(want, have))
 	if script, n := setScript(changedSets(want, was), have.Sets); n > 0 {
 		plan = append(plan, Action{kind: restoreSets, script: script, summary: fmt.Sprintf("ipset: %d written", n)})
 	}
@@ -50,10 +50,7 @@ func Plan(want *firewall.Ruleset, have State) (plan []Action) {
 	if script, n := staleSets(want.Sets, have.Sets); n > 0 {
 		plan = append(plan, Action{kind: restoreSets, script: script, summary: fmt.Sprintf("ipset: %d removed", n)})
 	}
-	if changed := changedSettings(want.Kernel, have.Settings); len(changed) > 0 {
-		plan = append(plan, Action{kind: writeSettings, settings: changed, summary: "settings: " + settingNames(changed)})
-	}
-	return plan
+	return append(plan, settingsActions(changedSettings(want.Kernel, have.Settings))...)
 }
 
 // unlessNil returns the rule set that is known to be in force, or an empty one.
@@ -90,7 +87,25 @@ type Key struct {
 var tableKeys = []Key{
 	{firewall.IPv4, "filter"}, {firewall.IPv6, "filter"},
 	{firewall.IPv4, "raw"}, {firewall.IPv6, "raw"},
-	{firewall.Bridge, "filter"},
+	{firewall.Bridge, "filter"}, tagMarking,
+}
+
+// tagMarking is the table that has chains while tagged frames are filtered or dropped.
+var tagMarking = Key{firewall.Bridge, "nat"}
+
+// endedSettings returns the settings that must not outlast the rules that exempt other bridges from them.
+func endedSettings(want *firewall.Ruleset, have State) []firewall.Setting {
+	if len(have.Tables[tagMarking].Chains) == 0 || slices.Contains(want.Kernel, firewall.TagSettings("1")[0]) {
+		return nil
+	}
+	return changedSettings(firewall.TagSettings("0"), have.Settings)
+}
+
+func settingsActions(changed []firewall.Setting) []Action {
+	if len(changed) == 0 {
+		return nil
+	}
+	return []Action{{kind: writeSettings, settings: changed, summary: "settings: " + settingNames(changed)}}
 }
 
 // planTable unhooks, writes, then hooks. Chains that are the same as those of a
@@ -234,7 +249,7 @@ func After(r *firewall.Ruleset, before State) State {
 			s.Sets[set.Name] = setDigest(set)
 		}
 	}
-	for _, changed := range changedSettings(r.Kernel, before.Settings) {
+	for _, changed := range append(endedSettings(r, before), changedSettings(r.Kernel, before.Settings)...) {
 		s.Settings[changed.Name] = changed.Value
 	}
 	return s

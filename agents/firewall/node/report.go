@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/firewall/facts"
 	"etcpve/agents/kit/audit"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/cfs/format/cardfilter"
 	"etcpve/cfs/format/clusterlog"
 	fw "etcpve/cfs/format/firewall"
 	"etcpve/cfs/format/text"
@@ -38,13 +39,14 @@ func (a *Agent) Report(_ string, _ facts.Texts, o Observed, err error) (cluster 
 		if reason := whyUnfiltered(f, o.Input); reason != "" {
 			r.Lines = append(r.Lines, reconcile.Line{Key: "warning", Value: "this file filters nothing: " + reason})
 		}
+		r.Lines = append(r.Lines, nicWarnings(f, o.Input)...)
 		for _, n := range o.Unfiltered {
 			if f.Path == layout.FirewallPath(n.VMID) {
 				r.Lines = append(r.Lines, reconcile.Line{Key: "warning", Value: fmt.Sprintf("net%d is not filtered yet: its firewall=1 is pending", n.Number)})
 			}
 		}
 		if f.Path == clusterFile { // the loop adds the failures of the run
-			r.Lines = slices.Concat(r.Lines, nodeWarnings(o), shadowWarnings(o))
+			r.Lines = slices.Concat(r.Lines, nodeWarnings(o), shadowWarnings(o), tagWarnings(o))
 			cluster = r
 			continue
 		}
@@ -69,6 +71,15 @@ func nodeWarnings(o Observed) []reconcile.Line {
 			"list the addresses that manage the node in [IPSET management]"}}
 	}
 	return nil
+}
+
+// tagWarnings says why guests get no tagged frames.
+func tagWarnings(o Observed) []reconcile.Line {
+	if !o.Rules.Enabled || !o.DropsTaggedFrames() {
+		return nil
+	}
+	return []reconcile.Line{{Key: "warning", Value: "filtered cards and VNets drop all frames with a VLAN tag, because filtering them would cut off " +
+		strings.Join(o.Node.VLANsWithOwnMAC, ", ") + "; give it the MAC address of its bridge"}}
 }
 
 // mostShadowed limits the rules that a status names.
@@ -144,11 +155,37 @@ func whyUnfiltered(f facts.File, in firewall.Input) string {
 		return "the firewall of the cluster is off; set 'enable: 1' in " + clusterFile
 	}
 	for _, g := range in.Guests {
-		if g.Rules == d && !slices.ContainsFunc(g.NICs, func(n firewall.NIC) bool { return n.Firewall }) {
+		if g.Rules == d && !slices.ContainsFunc(g.NICs, func(n firewall.NIC) bool { return n.Firewall || in.IsRestricted(g, n) }) {
 			return "no network device of the guest has firewall=1"
 		}
 	}
 	return ""
+}
+
+// nicWarnings names the NICs of a guest that its rules do not apply to, unless they say firewall=0.
+func nicWarnings(f facts.File, in firewall.Input) (lines []reconcile.Line) {
+	at := slices.IndexFunc(in.Guests, func(g firewall.Guest) bool { return g.Rules == f.Document })
+	if at < 0 || !cardfilter.Of(in.Cluster, f.Document).InForce {
+		return nil
+	}
+	g := in.Guests[at]
+	for _, n := range g.NICs {
+		var warning string
+		switch {
+		case n.IsExempt:
+			continue
+		case in.IsRestricted(g, n):
+			warning = "has no bridge, so no rule applies to it, and the outgoing policy blocks all its traffic"
+		case g.IsUserMode(n):
+			warning = "has no bridge, so no rule applies to it, and it reaches whatever the node reaches"
+		case !n.Firewall:
+			warning = "is not filtered; give it firewall=1, or firewall=0 if that is intended"
+		default:
+			continue
+		}
+		lines = append(lines, reconcile.Line{Key: "warning", Value: n.Key() + " " + warning})
+	}
+	return lines
 }
 
 func reasonOf(p text.Error) string {

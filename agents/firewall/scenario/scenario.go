@@ -52,7 +52,7 @@ func Load(dir string) (*Scenario, error) {
 	if s.Input, err = input(dir); err != nil {
 		return nil, err
 	}
-	s.zones = trace.Map{Guests: s.Input.Guests}
+	s.zones = trace.Map{Input: s.Input}
 	s.rules, _ = firewall.Compile(s.Input)
 	return s, nil
 }

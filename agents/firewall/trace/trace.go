@@ -19,12 +19,13 @@ type Zone struct {
 
 	guest *firewall.Guest
 	nic   firewall.NIC
+
+	// QEMU sends the packets of a user-mode NIC from the node, or not at all if it is restricted.
+	isUserMode, isRestricted bool
 }
 
 // A Map knows the zones of a node.
-type Map struct {
-	Guests []firewall.Guest
-}
+type Map struct{ firewall.Input }
 
 // The network beyond the node, and a guest without any firewall.
 var places = map[string]Zone{
@@ -70,6 +71,9 @@ func (m Map) Zone(name string) (Zone, error) {
 // ofGuest returns the zone of a NIC. Without the firewall the guest is a port
 // of its bridge like any other.
 func (m Map) ofGuest(name string, g *firewall.Guest, n firewall.NIC) Zone {
+	if g.IsUserMode(n) {
+		return Zone{Name: name, Port: n.Key(), isUserMode: true, isRestricted: m.IsRestricted(*g, n)}
+	}
 	z := Zone{Name: name, Bridge: n.Bridge, Port: g.Port(n), nic: n}
 	if n.Firewall {
 		z.guest = g
@@ -92,6 +96,9 @@ func (s Step) String() string {
 // Send passes a packet from one zone to another. The first verdict that is not
 // ACCEPT is the answer; steps are those taken up to there.
 func Send(r *firewall.Ruleset, p firewall.Packet, from, to Zone, trace firewall.Trace) (firewall.Verdict, []Step) {
+	if from.isRestricted || to.isUserMode { // QEMU lets no connection in
+		return firewall.Drop, []Step{{Base: "QEMU", In: from.Port, Out: to.Port, Verdict: firewall.Drop}}
+	}
 	var steps []Step
 	for _, s := range route(from, to) {
 		s.packet(&p)
@@ -117,6 +124,8 @@ func route(from, to Zone) (points []point) {
 		points = append(points, point{Step{Base: "FORWARD", In: from.Port, Out: g.Link(from.nic)}, g.Bridge(from.nic)})
 	}
 	switch {
+	case to.Bridge == "" && from.isUserMode:
+		points = append(points, point{Step: Step{Base: "INPUT", In: "lo"}})
 	case to.Bridge == "":
 		points = append(points, point{Step: Step{Base: "INPUT", In: from.Bridge}})
 	case from.Bridge == "":

@@ -95,7 +95,7 @@ func (p Node) simulate(_ context.Context, c *cli.Call) error {
 	if err != nil {
 		return err
 	}
-	zones := trace.Map{Guests: d.Guests}
+	zones := trace.Map{Input: d.Input}
 	from, err := zones.Zone(first(c.Value("from"), "outside"))
 	if err != nil {
 		return err
