@@ -132,8 +132,15 @@ func (n Network) Routes(node string) bool {
 }
 
 // NeedsForwarding reports whether a subnet needs the node to forward IP packets.
-func (n Network) NeedsForwarding(s sdn.Subnet) bool {
-	return s.Gateway.IsValid() && n.NodeAddress(s) == s.Gateway || n.Zone.Type == "bridge" && (s.SNAT || len(s.PortForwards) > 0)
+func (n Network) NeedsForwarding(s sdn.Subnet) bool { return n.Zone.NeedsForwarding(s) }
+
+// RoutedInterfaces returns the interfaces by which a routed packet enters or leaves the VNet. In an EVPN
+// zone, those include the ways to its guests on other nodes, and from an exit node into the VRF.
+func (n Network) RoutedInterfaces() []string {
+	if id := n.Zone.ID; n.Zone.Type == "evpn" {
+		return []string{n.Name(), sdn.VRF(id), "vrfbr_" + id, "xvrf_" + id}
+	}
+	return []string{n.Name()}
 }
 
 // GatewayMAC returns the MAC address of the VNet's bridge, which is the same on all nodes.

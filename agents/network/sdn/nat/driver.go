@@ -71,24 +71,31 @@ func (d Driver) Load(ctx context.Context, t Table) error {
 	return statefile.Write(d.recordFile(t), []byte(recordOf(t, after)), 0o600)
 }
 
-// list returns the lines of a table that declare, fill or lead to our chains.
+// list returns the lines of a table that declare, fill or lead to our chains. If our jump has to
+// stay last, they include the rules that follow it.
 func list(ctx context.Context, t Table) (lines []string, err error) {
 	argv := []string{t.Tool + "-save", "-t", t.Name}
 	if t.Tool == "ebtables" { // whose option is newer than some of its versions
 		argv = argv[:1]
 	}
 	out, err := host.System{}.Run(ctx, host.Command{Argv: argv})
-	table := ""
+	table, isBehindJump := "", false
 	for line := range strings.SplitSeq(string(out), "\n") {
 		if name, ok := strings.CutPrefix(line, "*"); ok {
 			table = name
 		}
-		if line, _, _ = strings.Cut(line, " ["); table == t.Name && strings.Contains(line, chainPrefix) { // without counters
+		line, _, _ = strings.Cut(line, " [") // without counters
+		followsJump := isBehindJump && strings.HasPrefix(line, "-A FORWARD ")
+		if table == t.Name && (followsJump || strings.Contains(line, chainPrefix)) {
 			lines = append(lines, strings.TrimSpace(line))
 		}
+		isBehindJump = followsJump || t.staysLast() && line == "-A "+hookOf("FORWARD")
 	}
 	return lines, err
 }
+
+// hookOf returns the rule that leads from a built-in chain to ours.
+func hookOf(chain string) string { return chain + " -j " + chainPrefix + chain }
 
 // script returns the input of the tool's restore command, for a table that has these lines now.
 // Declaring a chain empties it.
@@ -98,13 +105,15 @@ func (t Table) script(now []string) string {
 	if t.Tool == "ebtables" {
 		policy = "RETURN"
 	}
-	hookOf := func(chain string) string { return chain + " -j " + chainPrefix + chain }
 	for _, chain := range slices.Sorted(maps.Keys(t.Chains)) {
 		fmt.Fprintf(&declarations, ":%s%s %s\n", chainPrefix, chain, policy)
 		for _, rule := range t.Chains[chain] {
 			fmt.Fprintf(&rules, "-A %s%s %s\n", chainPrefix, chain, rule)
 		}
-		if slices.Contains(builtinChains, chain) && !slices.Contains(now, "-A "+hookOf(chain)) {
+		switch isHooked := slices.Contains(now, "-A "+hookOf(chain)); {
+		case isHooked && t.staysLast():
+			fmt.Fprintf(&rules, "-D %s\n-A %[1]s\n", hookOf(chain))
+		case !isHooked && slices.Contains(builtinChains, chain):
 			fmt.Fprintf(&rules, "-A %s\n", hookOf(chain))
 		}
 	}

@@ -1,5 +1,5 @@
-// Package nat computes and loads the packet filter rules of SDN: source NAT, port forwarding, and
-// the rules that keep an anycast gateway's frames on their node.
+// Package nat computes and loads the packet filter rules of SDN: source NAT, port forwarding, the
+// limit on what the node routes, and the rules that keep an anycast gateway's frames on their node.
 //
 // All rules are in chains named ETCPVE-SDN-*, which are replaced as a whole. Other rules are left alone.
 package nat
@@ -47,6 +47,10 @@ type Input struct {
 	FiltersBySource map[uint32]bool
 
 	NodeAddresses []netip.Addr // on which other nodes forward ports
+
+	// Limited are the IP versions for which the node routes only for VNets and fabrics.
+	Limited []int
+	Fabrics []generate.Stanza
 }
 
 // A Wait is a setting that has no rule yet, and why.
@@ -55,8 +59,8 @@ type Wait struct{ Subnet, Reason string }
 // Rules returns all tables that can have rules of SDN, including those that need none.
 func Rules(in Input) ([]Table, []Wait) {
 	b := &builder{Input: in}
-	for _, t := range [][2]string{{"ebtables", "filter"}, {"ebtables", "nat"}, {"iptables", "nat"}, {"iptables", "raw"}, {"iptables", "mangle"},
-		{"ip6tables", "nat"}, {"ip6tables", "raw"}, {"ip6tables", "mangle"}} {
+	for _, t := range [][2]string{{"ebtables", "filter"}, {"ebtables", "nat"}, {"iptables", "nat"}, {"iptables", "raw"}, {"iptables", "mangle"}, {"iptables", "filter"},
+		{"ip6tables", "nat"}, {"ip6tables", "raw"}, {"ip6tables", "mangle"}, {"ip6tables", "filter"}} {
 		b.tables = append(b.tables, Table{Tool: t[0], Name: t[1], Chains: map[string][]string{}})
 	}
 	b.added = map[[4]string]bool{}
@@ -76,6 +80,9 @@ func Rules(in Input) ([]Table, []Wait) {
 				b.addNAT(s)
 			}
 		}
+	}
+	for _, version := range in.Limited {
+		b.limitForwarding(version)
 	}
 	return b.tables, b.waits
 }

@@ -63,13 +63,13 @@ func (a *Agent) dueActions(o Observed) (all []Action) {
 		add("stop", "dnsmasq of "+vnet, "the VNet has no DHCP on this node", nil, nil, func(ctx context.Context) error { return a.servers.Remove(ctx, vnet) })
 	}
 	for _, t := range o.Tables {
-		add("load", t.String()+" rules", "the rules for SNAT, port forwarding or an anycast gateway differ", t.VNets, t.Digest(), func(ctx context.Context) error { return a.filter.Load(ctx, t) })
+		add("load", t.String()+" rules", "the rules for routing, SNAT, port forwarding or an anycast gateway differ", t.VNets, t.Digest(), func(ctx context.Context) error { return a.filter.Load(ctx, t) })
 	}
 	for _, c := range o.Relays {
 		add("set", "tc filters of "+c.Port, "the ports that the node forwards back through this bridge port have changed", c.VNets, c, func(context.Context) error { return c.Apply() })
 	}
 	for _, version := range o.Forwarding {
-		add("enable", fmt.Sprintf("IPv%d forwarding", version), "the node routes for a VNet or fabric", nil, nil, func(context.Context) error { return enableForwarding(version, o.Result.Networks) })
+		add("enable", fmt.Sprintf("IPv%d forwarding", version), "the node routes for a VNet or fabric", nil, nil, func(context.Context) error { return a.enableForwarding(version, o.Result.Networks) })
 	}
 	if len(o.Links.Steps) > 0 || o.RecordIsOld {
 		all = append(all, a.linksAction(o))

@@ -5,10 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
@@ -20,63 +17,6 @@ import (
 	"etcpve/agents/network/sdn/guestport"
 	"etcpve/cfs/format/sdn"
 )
-
-func forwardingFile(version int) string {
-	return fmt.Sprintf("/proc/sys/net/ipv%d/conf/all/forwarding", version)
-}
-
-func hasValue(file, value string) bool {
-	text, _ := os.ReadFile(file) // an unreadable setting has no value
-	return strings.TrimSpace(string(text)) == value
-}
-
-// missingForwarding returns the IP versions for which the node is a router and does not forward yet.
-// The setting of the VNet's bridge alone would let requests out but no reply in.
-func missingForwarding(networks []generate.Network, fabrics []generate.Stanza) (versions []int) {
-	needs := map[int]bool{6: slices.ContainsFunc(fabrics, func(s generate.Stanza) bool { return strings.HasPrefix(s.Method, "inet6") })}
-	for _, n := range networks {
-		for _, s := range n.Subnets {
-			if n.NeedsForwarding(s) {
-				needs[map[bool]int{true: 4, false: 6}[s.Prefix.Addr().Is4()]] = true
-			}
-		}
-	}
-	return slices.DeleteFunc([]int{4, 6}, func(version int) bool { return !needs[version] || hasValue(forwardingFile(version), "1") })
-}
-
-// enableForwarding makes the node a router, which by default ignores router advertisements.
-func enableForwarding(version int, vnets []generate.Network) error {
-	if version == 6 {
-		if err := keepAcceptingAdvertisements(byName(vnets)); err != nil {
-			return err
-		}
-	}
-	return os.WriteFile(forwardingFile(version), []byte("1"), 0)
-}
-
-// keepAcceptingAdvertisements is for the interfaces that have the IPv6 default route from router
-// advertisements. A node without that route, as at boot, may still get it on any interface of its own.
-func keepAcceptingAdvertisements(vnets map[string]generate.Network) error {
-	links, e1 := netdump.Retry(netdump.Tries, netlink.LinkList)
-	defaults, e2 := netdump.Retry(netdump.Tries, func() ([]netlink.Route, error) {
-		return netlink.RouteListFiltered(netlink.FAMILY_V6, &netlink.Route{}, netlink.RT_FILTER_DST)
-	})
-	if err := errors.Join(e1, e2); err != nil {
-		return err
-	}
-	for _, link := range links {
-		a := link.Attrs()
-		file := filepath.Join("/proc/sys/net/ipv6/conf", a.Name, "accept_ra")
-		isOwn := len(vnets[a.Name].Stanzas) == 0 && !bridgeport.IsGuestPort(a.Name) && !strings.HasPrefix(a.Name, "fwbr")
-		isUplink := len(defaults) == 0 || slices.ContainsFunc(defaults, func(r netlink.Route) bool { return r.Protocol == unix.RTPROT_RA && r.LinkIndex == a.Index })
-		if isOwn && isUplink && hasValue(file, "1") {
-			if err := os.WriteFile(file, []byte("2"), 0); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
 
 // A portChange gives the port of a running guest the flags of its VNet.
 type portChange struct {

@@ -92,6 +92,7 @@ type Desired struct {
 	GuestNodes      map[uint32]string  // read only if ports are forwarded
 	FiltersBySource map[uint32]bool    // of the guests to which ports are forwarded
 	PortMACs        map[string]string  // of the node's guests, by the name of their port; read only if a zone disables learning
+	OpenZones       []string           // for which the node routes between all its networks
 }
 
 // Desired implements reconcile.Agent.
@@ -114,6 +115,9 @@ func (a *Agent) Desired(v *view.View, _ string) (d Desired, err error) {
 		return d, err
 	}
 	if d.Members, err = probe.Members(v); err != nil {
+		return d, err
+	}
+	if d.OpenZones, err = readOpenZones(v, d.Config); err != nil {
 		return d, err
 	}
 	d.Uplinks, d.Warnings = a.readUplinks(v, d.Members), append(cephWarnings(v, d.Config), unsupportedWarnings(v)...)

@@ -74,9 +74,10 @@ func (a *Agent) Observe(ctx context.Context, _ string, d Desired) (o Observed, e
 	if o.Links, err = a.Links.Plan(ctx, linkConfig(o.Result)); err != nil {
 		return o, err
 	}
+	routing := a.observeForwarding(networks, o.Result.Fabrics, d.OpenZones)
 	o.Tables, o.Waits = nat.Rules(nat.Input{
 		Host: h, Networks: networks, Subnets: d.Config.Subnets, Addresses: d.Addresses, GuestNodes: d.GuestNodes, FiltersBySource: d.FiltersBySource,
-		NodeAddresses: d.addressesOfNodes(),
+		NodeAddresses: d.addressesOfNodes(), Limited: routing.Limited, Fabrics: o.Result.Fabrics,
 	})
 	var forwards []nat.Forward
 	for _, t := range o.Tables {
@@ -87,7 +88,7 @@ func (a *Agent) Observe(ctx context.Context, _ string, d Desired) (o Observed, e
 		return o, err
 	}
 	o.Tables = slices.DeleteFunc(o.Tables, func(t nat.Table) bool { return a.filter.IsLoaded(ctx, t) })
-	o.Forwarding = missingForwarding(networks, o.Result.Fabrics)
+	o.Forwarding = routing.Missing
 	if o.Ports, err = portChanges(networks, h, d.PortMACs); err != nil {
 		return o, err
 	}
