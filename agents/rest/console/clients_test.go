@@ -38,9 +38,11 @@ func TestATerminalBehindAProxy(t *testing.T) {
 		{"a page with a proxy's password", session, cookie + fromPage + "\nAuthorization: Basic YTpi", http.StatusForbidden},
 		{"a browser that hides its name", session, cookie + origin + "\nPragma: no-cache", http.StatusForbidden},
 		{"a browser whose proxy drops Pragma", session, cookie + origin + "\nUser-Agent: Mozilla/5.0", http.StatusForbidden},
+		{"a browser that does both", session, cookie + origin + "\nUser-Agent: Anonymous/1.0", http.StatusForbidden},
 		{"a program with a token", resttest.Root, resttest.Root + fromPage, http.StatusSwitchingProtocols},
 		{"a program with a ticket", session, session + fromPage, http.StatusSwitchingProtocols},
-		{"a program with only the cookie", session, cookie + origin, http.StatusSwitchingProtocols},
+		{"Python's websocket-client with only the cookie", session, cookie + origin + "\nUser-Agent: ", http.StatusSwitchingProtocols},
+		{"Python's websockets with only the cookie", session, cookie + "\nUser-Agent: Python/3.11 websockets/10.4", http.StatusSwitchingProtocols},
 	} {
 		data := r.ask("/nodes/n1/termproxy", "", c.opener)
 		at := "wss://" + r.Address + "/api2/json/nodes/n1/vncwebsocket?" + url.Values{"port": {data["port"]}, "vncticket": {data["ticket"]}}.Encode()

@@ -202,7 +202,7 @@ func (o Options) openShell(kind string, open opener) func(context.Context, *meth
 }
 
 // allowedOrigin returns the origin, besides the request's host, from which a console may be entered.
-// Programs may name any origin, because WebSocket libraries make one up.
+// Programs may name any origin, because some WebSocket libraries make one up, which is not Host behind a proxy.
 func (o Options) allowedOrigin(r *http.Request, c *method.Call) string {
 	if opener, ok := o.origins.Load(c.Values["vncticket"]); ok {
 		return opener.(string)
@@ -215,9 +215,10 @@ func (o Options) allowedOrigin(r *http.Request, c *method.Call) string {
 
 // isProgram reports whether no web page can have sent a WebSocket's request. A page can neither add a
 // header to it, nor remove the browser's name or the "Pragma: no-cache" that the Fetch standard requires.
+// Any name counts as a browser's: users can change it, and Python's websocket-client, which makes up an origin, sends none.
 func isProgram(h http.Header) bool {
 	hasAddedHeader := strings.HasPrefix(h.Get("Authorization"), "PVE") || h.Get("CSRFPreventionToken") != ""
-	hasBrowserHeader := strings.HasPrefix(h.Get("User-Agent"), "Mozilla/") || h.Get("Pragma") != "" || h.Get("Sec-Fetch-Site") != ""
+	hasBrowserHeader := h.Get("User-Agent") != "" || h.Get("Pragma") != "" || h.Get("Sec-Fetch-Site") != ""
 	return hasAddedHeader || !hasBrowserHeader
 }
 
