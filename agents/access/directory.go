@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
+	"errors"
 	"strings"
 )
 
@@ -21,6 +22,9 @@ type Directory interface {
 	// List returns all users, and all groups.
 	List(ctx context.Context) (Listing, error)
 }
+
+// ErrTLS is in the error for a directory's server that was reached, but with which TLS has failed.
+var ErrTLS = errors.New("TLS has failed")
 
 // A Listing is what a directory knows. Its attributes have names in lower case.
 type Listing struct{ Users, Groups []Entry }

@@ -13,9 +13,11 @@ import (
 
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/format/inherited"
 	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/text"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/treefile"
 )
 
@@ -71,6 +73,7 @@ type RealmConfig struct {
 	Values            map[string]string // all settings, as they are written
 	Err               error             // why nobody can log in, if it is defined wrongly
 	Unknown           string            // names an unknown part, with which the realm adds and deletes no users and memberships
+	IsInherited       bool              // it keeps the old defaults of inherited.UnverifiedRealm
 }
 
 // ReadRealms returns the realms of a tree, sorted. The realms pam and pve are
@@ -86,6 +89,7 @@ func ReadRealms(tree string) ([]RealmConfig, error) {
 	}
 	for _, s := range section.Parse(definitions.Realms, RealmFile, string(content), true).Sections {
 		r := readRealm(s)
+		r.Err = cmp.Or(r.Err, r.ReadInherited(tree))
 		i := slices.IndexFunc(all, func(r RealmConfig) bool { return r.ID == s.ID })
 		switch {
 		case i < 0 && !s.Broken:
@@ -97,6 +101,16 @@ func ReadRealms(tree string) ([]RealmConfig, error) {
 	}
 	slices.SortFunc(all, func(a, b RealmConfig) int { return strings.Compare(a.ID, b.ID) })
 	return all, nil
+}
+
+// ReadInherited sets IsInherited.
+func (r *RealmConfig) ReadInherited(tree string) error {
+	if definitions.MissingTLSOptions(r.Type, r.Values) == "" {
+		return nil
+	}
+	list, err := view.Dir(tree).Inherited()
+	r.IsInherited = list.Has(inherited.UnverifiedRealm, r.ID)
+	return err
 }
 
 // readRealm reads one definition. A mistake in it is no other realm's.

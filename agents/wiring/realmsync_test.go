@@ -80,7 +80,7 @@ func newSyncedRealm(t *testing.T) syncedRealm {
 	r := syncedRealm{newDesk(t), directory.Serve(t, fmt.Sprintf("dn: uid=ann,%s\nobjectClass: inetOrgPerson\nuid: ann\ncn: Ann\nsn: A\n\n"+
 		"dn: cn=staff,%[1]s\nobjectClass: groupOfNames\ncn: staff\nmember: %s\n", directory.Base, beaDN))}
 	r.createBea()
-	r.pveum(fmt.Sprintf("realm add corp --type ldap --server1 %s --port %s --user_attr uid --base_dn %s --bind_dn %s --password", r.server.Address, directory.Port, directory.Base, directory.Admin))
+	r.pveum(fmt.Sprintf("realm add corp --type ldap --server1 %s --port %s --capath %s --user_attr uid --base_dn %s --bind_dn %s --password", r.server.Address, directory.Port, r.server.Authority, directory.Base, directory.Admin))
 	return r
 }
 

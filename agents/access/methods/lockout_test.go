@@ -31,7 +31,7 @@ func TestAnOutageLocksNobodyOut(t *testing.T) {
 	server, tree, alarms := directory.Serve(t, people), resttest.NewTree(t), make(chan string, 100)
 	d := desk{tree, tree.Serve(Table(Options{Tree: tree.Dir, Who: tree.Who, Late: 1, Realms: access.Realms{"ldap": ldap.Realm{Tree: tree.Dir}},
 		Log: slog.New(slog.DiscardHandler), Alarm: func(text string) { alarms <- text }})), alarms}
-	d.Put("domains.cfg", fmt.Sprintf("ldap: corp\n\tserver1 %s\n\tport %s\n\tuser_attr uid\n\tbind_dn %s\n\tbase_dn %s\n", server.Address, directory.Port, directory.Admin, directory.Base))
+	d.Put("domains.cfg", fmt.Sprintf("ldap: corp\n\tmode ldap\n\tserver1 %s\n\tport %s\n\tuser_attr uid\n\tbind_dn %s\n\tbase_dn %s\n", server.Address, directory.Port, directory.Admin, directory.Base))
 	d.Put("priv/realm/corp.pw", directory.Password+"\n")
 	d.Put("user.cfg", "user:bea@corp:1:0:\n")
 	const bea = "username=bea@corp"

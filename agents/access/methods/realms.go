@@ -24,7 +24,7 @@ func (d domain) realmMethods() []method.Method {
 	return []method.Method{
 		{At: "GET /access/domains", Tool: "pveum realm list", Text: "List the authentication realms.", Do: d.listRealms, For: method.Anybody, // people choose one to log in
 			Below: "realm", Columns: "realm type comment tfa"},
-		{At: "POST /access/domains", Tool: "pveum realm add <realm>", Text: "Add an authentication realm.", Do: d.connected(d.accounts.AddRealm), Needs: allocate,
+		{At: "POST /access/domains", Tool: "pveum realm add <realm>", Text: "Add an authentication realm.", Do: d.addRealm, Needs: allocate,
 			Keys: name("realm").With(definitions.Realms.Sorted(realmKeys(), false)).With(connect).With(schema.Keys{"type": schema.Choice("ad", "ldap", "openid", "pam", "pve").Must().Help("Type of the authentication realm.")})},
 		{At: "GET" + at, Text: "Show the configuration of an authentication realm.", Do: d.oneRealm, Needs: method.OneOn("/access/realm", "Realm.Allocate", "Sys.Audit")},
 		{At: "PUT" + at, Tool: "pveum realm modify <realm>", Text: "Change the configuration of an authentication realm.", Do: d.connected(d.accounts.ModifyRealm),
@@ -63,6 +63,20 @@ func (d domain) connected(do func(context.Context, string, accounts.Settings) er
 	}
 }
 
+// addRealm refuses a realm whose server does not work with the defaults for TLS. A server that
+// cannot be reached may be set up later.
+func (d domain) addRealm(ctx context.Context, c *method.Call) (any, error) {
+	s := settings(c, "realm", "check-connection")
+	reliesOnDefaults := definitions.MissingTLSOptions(s["type"], s) != ""
+	_, existing, _ := d.Realms.Named(d.Tree, c.Values["realm"]) // AddRealm reports that
+	if reliesOnDefaults && existing.ID == "" && !c.Bool("check-connection") {
+		if err := d.tryRealm(ctx, c.Values["realm"], s); errors.Is(err, access.ErrTLS) {
+			return nil, fmt.Errorf("the realm was not added: %w", err)
+		}
+	}
+	return d.connected(d.accounts.AddRealm)(ctx, c)
+}
+
 // tryRealm asks the server of a realm as it would be with some settings.
 func (d domain) tryRealm(ctx context.Context, id string, s accounts.Settings) error {
 	known, err := access.ReadRealms(d.Tree)
@@ -77,6 +91,9 @@ func (d domain) tryRealm(ctx context.Context, id string, s accounts.Settings) er
 		delete(config.Values, key)
 	}
 	maps.Copy(config.Values, s)
+	if err := config.ReadInherited(d.Tree); err != nil {
+		return err
+	}
 	defined, ok := d.Realms[config.Type].(access.Defined)
 	if !ok {
 		return fmt.Errorf("a realm of type '%s' has no server to check", config.Type)

@@ -77,7 +77,7 @@ func TestPeopleOfADirectoryComeIn(t *testing.T) {
 		status, _ := s.Ask("POST", "/api2/json/access/ticket", "Content-Type: application/x-www-form-urlencoded", url.Values{"username": {"bea"}, "realm": {"corp"}, "password": {password}})
 		return status
 	}
-	define := fmt.Sprintf("realm=corp&type=ldap&server1=%s&port=%s&user_attr=uid&bind_dn=%s&sync_attributes=%s&base_dn=", server.Address, directory.Port, url.QueryEscape(directory.Admin), url.QueryEscape("email=mail"))
+	define := fmt.Sprintf("realm=corp&type=ldap&mode=ldap&server1=%s&port=%s&user_attr=uid&bind_dn=%s&sync_attributes=%s&base_dn=", server.Address, directory.Port, url.QueryEscape(directory.Admin), url.QueryEscape("email=mail"))
 	password := "&check-connection=1&password=" + url.QueryEscape(directory.Password)
 	s.Want([][3]string{
 		{"POST /access/domains " + define + "dc=none" + password, `null,"message":"nothing was changed: base_dn 'dc=none'`, ""},
@@ -105,7 +105,7 @@ func TestJobsBringUsersWhenDue(t *testing.T) {
 	system.Test(t)
 	server := directory.Serve(t, people)
 	tree, _, o := bringing(t)
-	tree.Put("domains.cfg", fmt.Sprintf("ldap: corp\n\tserver1 %s\n\tport %s\n\tuser_attr uid\n\tbind_dn %s\n\tbase_dn %s\n", server.Address, directory.Port, directory.Admin, directory.Base))
+	tree.Put("domains.cfg", fmt.Sprintf("ldap: corp\n\tmode ldap\n\tserver1 %s\n\tport %s\n\tuser_attr uid\n\tbind_dn %s\n\tbase_dn %s\n", server.Address, directory.Port, directory.Admin, directory.Base))
 	tree.Put("priv/realm/corp.pw", directory.Password+"\n")
 	tree.Put("jobs.cfg", "realm-sync: off\n\trealm corp\n\tschedule *:*:*\n\tscope both\n\tenabled 0\n")
 	agent := jobs.New(jobs.Options{Tree: tree.Dir, Node: "n1", Dir: t.TempDir(), Log: o.Log, Kinds: map[string]jobs.Kind{"realm-sync": Jobs(tree.Dir, "n1")}})
@@ -126,7 +126,7 @@ func TestASyncThatBlocksANamesakeEndsWithWarnings(t *testing.T) {
 	system.Test(t)
 	server := directory.Serve(t, people)
 	tree, s, _ := bringing(t)
-	tree.Put("domains.cfg", fmt.Sprintf("ldap: corp\n\tserver1 %s\n\tport %s\n\tuser_attr uid\n\tbind_dn %s\n\tbase_dn %s\n", server.Address, directory.Port, directory.Admin, directory.Base))
+	tree.Put("domains.cfg", fmt.Sprintf("ldap: corp\n\tmode ldap\n\tserver1 %s\n\tport %s\n\tuser_attr uid\n\tbind_dn %s\n\tbase_dn %s\n", server.Address, directory.Port, directory.Admin, directory.Base))
 	tree.Put("priv/realm/corp.pw", directory.Password+"\n")
 	tree.Put("priv/realm-identities", `{"format":1,"realms":{"corp":{"uuids":{"bea":"earlier-bea0"}}}}`)
 	tree.Put("user.cfg", tree.Read("user.cfg")+"user:bea@corp:1:0:\n")

@@ -89,12 +89,12 @@ func TestSecondFactors(t *testing.T) {
 
 func TestRealms(t *testing.T) {
 	tree := newTree(t)
-	const ldap = "ldap: corp\n\tbase_dn dc=example\n\tserver1 192.0.2.1\n\tuser_attr uid\n"
+	const ldap = "ldap: corp\n\tbase_dn dc=example\n\tmode ldap\n\tserver1 127.0.0.1\n\tuser_attr uid\n"
 	for _, c := range []struct{ line, want, file string }{
 		{"realm list --noborder", "realm type comment                           tfa\npam   pam  Linux PAM standard authentication\npve   pve  Proxmox VE authentication server\n", ""},
-		{"realm add corp --type ldap --server1 192.0.2.1 --base_dn dc=example --user_attr uid --password geheim", "", ldap + "\n"},
+		{"realm add corp --type ldap --server1 127.0.0.1 --mode ldap --base_dn dc=example --user_attr uid --password geheim", "", ldap + "\n"},
 		{"realm add corp --type ad --server1 x --domain y", "add auth server failed: domain 'corp' already exists\n255", ldap + "\n"},
-		{"realm add new --type ldap --server1 192.0.2.1", "add auth server failed: ", ldap + "\n"},
+		{"realm add new --type ldap --server1 127.0.0.1 --mode ldap", "add auth server failed: ", ldap + "\n"},
 		{"realm add new --type pve", "add auth server failed: unable to create builtin type 'pve'\n255", ldap + "\n"},
 		{"realm modify corp --default 1", "", ldap + "\tdefault 1\n\n"},
 		{"realm modify pve --default 1 --comment our~own:", "", ldap + "\npve: pve\n\tcomment our own%3A\n\tdefault 1\n\n"},

@@ -239,7 +239,7 @@ func TestCommandsAreThoseOfProxmoxVE(t *testing.T) {
 
 func TestABindPasswordIsAskedForOnlyWithoutAValue(t *testing.T) {
 	tree := newTree(t)
-	pveum(t, tree, "realm add corp --type ldap --server1 ldap --base_dn dc=x --user_attr uid")
+	pveum(t, tree, "realm add corp --type ldap --server1 ldap --mode ldap --base_dn dc=x --user_attr uid")
 	for given, want := range map[string]string{"": "typed\n", "-given": "-given\n"} {
 		var said strings.Builder
 		code := toolAt(tree).Run(t.Context(), strings.Fields("realm modify corp --password "+given), strings.NewReader("typed\n"), &said, &said)

@@ -32,7 +32,7 @@ var Realms = &section.Definition{
 		"groups-claim":      length(0, 256, matches(`[A-Za-z0-9\.\-_]+`)).Help("OpenID claim that lists the user's groups."),
 		"groups-overwrite":  boolean().Help("At each login, remove the user from all groups that the groups claim does not list."),
 		"issuer-url":        text(256).Help("Issuer URL of the OpenID provider. It must match exactly, including a trailing slash."),
-		"mode":              oneOf("ldap ldaps ldap+starttls").Help("Protocol for the LDAP server; the default is ldap, which is not encrypted."),
+		"mode":              oneOf("ldap ldaps ldap+starttls").Help("Protocol for the LDAP server; the default is ldap+starttls, or ldaps on port 636. ldap is not encrypted."),
 		"password":          text().Secret().Help("Password of bind_dn. It is stored in priv/realm."),
 		"port":              integer(1, 65535).Help("Port of the LDAP server; the default is 389, or 636 for ldaps."),
 		"prompt":            matches(`(?:none|login|consent|select_account|\S+)`).Help("Whether the OpenID provider asks the user to log in or consent again (its parameter prompt)."),
@@ -61,7 +61,7 @@ var Realms = &section.Definition{
 		"user_attr":      length(0, 256, matches(`\S{2,}`)).Help("LDAP attribute with the login name, such as uid."),
 		"user_classes":   named("ldap-simple-attr-list").Help("Synchronize only users with one of these LDAP object classes."),
 		"username-claim": text().Help("OpenID claim to use as the user name; the default is sub. It cannot be changed later."),
-		"verify":         boolean().Help("Verify the LDAP server's TLS certificate; the default is 0."),
+		"verify":         boolean().Else(1).Help("Verify the LDAP server's TLS certificate; the default is 1."),
 	},
 	Types: kinds(map[string]string{
 		"ad":     "base_dn? bind_dn? capath? case-sensitive? cert? certkey? comment? default? domain filter? group_classes? group_dn? group_filter? group_name_attr? mode? password? port? secure? server1 server2? sslversion? sync-defaults-options? sync_attributes? tfa? user_attr? user_classes? verify?",

@@ -37,6 +37,9 @@ const (
 	UnrestrictedCard Kind = "unrestricted-card"
 	// OpenForwarding is an SDN zone whose nodes route between all their networks.
 	OpenForwarding Kind = "open-forwarding"
+
+	// UnverifiedRealm is an LDAP or Active Directory realm that has no TLS without mode, and accepts any certificate without verify.
+	UnverifiedRealm Kind = "unverified-realm"
 )
 
 // An Entry is a line of File.

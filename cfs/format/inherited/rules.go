@@ -69,4 +69,6 @@ func (l *List) SkipsSetEntry(d *firewall.Document, set firewall.IPSet, e firewal
 }
 
 // mayHave saves naming each of many objects if the list is empty.
-func (l *List) mayHave(kind Kind) bool { return l != nil && (len(l.entries) > 0 || !l.IsRecorded(kind)) }
+func (l *List) mayHave(kind Kind) bool {
+	return l != nil && (len(l.entries) > 0 || !l.IsRecorded(kind))
+}

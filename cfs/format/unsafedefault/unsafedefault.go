@@ -39,6 +39,7 @@ var Table = []Default{
 	unfilteredTags,
 	unrestrictedCards,
 	openForwarding,
+	unverifiedRealms,
 }
 
 // A Finding is a place that behaves by an unsafe default.

@@ -15,7 +15,9 @@ import (
 
 	"github.com/go-ldap/ldap/v3"
 
+	"etcpve/agents/access"
 	"etcpve/agents/kit/systemca"
+	"etcpve/cfs/format/definitions"
 )
 
 // patience is how long a realm's servers may take to let somebody in, all together, and then
@@ -51,20 +53,37 @@ func (r Realm) connect(ctx context.Context) (*connection, error) {
 			stop := context.AfterFunc(ctx, func() { c.Close() })
 			return &connection{c, server, func() { stop(); c.Close() }}, nil
 		}
-		failed = errors.Join(failed, fmt.Errorf("server '%s': %w", server, explain(err)))
+		failed = errors.Join(failed, fmt.Errorf("server '%s': %w", server, err))
 		if ctx.Err() != nil {
 			break
 		}
 	}
+	if errors.Is(failed, access.ErrTLS) && definitions.MissingTLSOptions(r.Type, r.Values) != "" && !r.IsInherited {
+		return nil, fmt.Errorf("%w; %s", failed, waysWithoutTLS)
+	}
 	return nil, failed
 }
 
+const waysWithoutTLS = "by default a realm uses TLS and verifies its server. Either make that work, with --capath FILE for a private CA " +
+	"or --mode ldaps for a server without StartTLS, or give up the protection: --verify 0 accepts any certificate, and --mode ldap sends passwords unencrypted"
+
 func (r Realm) mode() string {
-	if r.Values["mode"] == "" && r.Values["secure"] == "1" {
-		return "ldaps"
+	mode, isStated := definitions.LDAPMode(r.Values)
+	if !isStated && r.IsInherited {
+		return "ldap"
 	}
-	return cmp.Or(r.Values["mode"], "ldap")
+	return mode
 }
+
+// verifies reports whether the server's certificate is checked.
+func (r Realm) verifies() bool {
+	if value := r.Values["verify"]; value != "" {
+		return value != "0"
+	}
+	return !r.IsInherited
+}
+
+func tlsFailure(err error) error { return fmt.Errorf("%w: %w", access.ErrTLS, explain(err)) }
 
 func (r Realm) dial(ctx context.Context, server string, trust *tls.Config, limit time.Duration) (*ldap.Conn, error) {
 	mode := r.mode()
@@ -84,13 +103,15 @@ func (r Realm) dial(ctx context.Context, server string, trust *tls.Config, limit
 	}
 	conn, err := dial(ctx, "tcp", net.JoinHostPort(server, cmp.Or(r.Values["port"], port)))
 	if err != nil {
-		return nil, err
+		return nil, explain(err)
 	}
 	socket := conn
 	err = socket.SetDeadline(time.Now().Add(limit)) // TLS has none of its own
 	if err == nil && mode == "ldaps" {
 		secure := tls.Client(conn, trust)
-		err = secure.HandshakeContext(ctx)
+		if err = secure.HandshakeContext(ctx); err != nil {
+			err = tlsFailure(err)
+		}
 		conn = secure
 	}
 	if err != nil {
@@ -100,7 +121,9 @@ func (r Realm) dial(ctx context.Context, server string, trust *tls.Config, limit
 	c := ldap.NewConn(conn, mode == "ldaps")
 	c.Start()
 	if mode == "ldap+starttls" {
-		err = c.StartTLS(trust)
+		if err = c.StartTLS(trust); err != nil {
+			err = tlsFailure(err)
+		}
 	}
 	if err = cmp.Or(err, socket.SetDeadline(time.Time{})); err != nil {
 		c.Close()
@@ -113,11 +136,11 @@ func (r Realm) dial(ctx context.Context, server string, trust *tls.Config, limit
 var versions = map[string]uint16{"tlsv1": tls.VersionTLS10, "tlsv1_1": tls.VersionTLS11, "tlsv1_2": tls.VersionTLS12, "tlsv1_3": tls.VersionTLS13}
 
 // trust says which servers are believed to be who they are: those of the authorities in
-// capath, or of the system's. Without 'verify' it is all of them.
+// capath, or of the system's. With 'verify 0' it is all of them.
 func (r Realm) trust() (*tls.Config, error) {
 	version := versions[r.Values["sslversion"]]
-	t := &tls.Config{MinVersion: cmp.Or(version, tls.VersionTLS12), MaxVersion: version, InsecureSkipVerify: r.Values["verify"] != "1"}
-	if r.Values["verify"] != "1" || r.mode() == "ldap" {
+	t := &tls.Config{MinVersion: cmp.Or(version, tls.VersionTLS12), MaxVersion: version, InsecureSkipVerify: !r.verifies()}
+	if !r.verifies() || r.mode() == "ldap" {
 		return t, nil
 	}
 	if path := r.Values["capath"]; path == "" {

@@ -40,7 +40,7 @@ func entries(n int) string {
 // realm is one of a server, with some settings besides.
 func realm(t *testing.T, s directory.Server, settings ...string) Realm {
 	t.Helper()
-	values := map[string]string{"server1": s.Address, "base_dn": directory.Base, "user_attr": "uid", "bind_dn": directory.Admin, "sync_attributes": "email=mail"}
+	values := map[string]string{"server1": s.Address, "base_dn": directory.Base, "user_attr": "uid", "bind_dn": directory.Admin, "sync_attributes": "email=mail", "capath": s.Authority}
 	for _, pair := range settings {
 		key, value, _ := strings.Cut(pair, "=")
 		values[key] = value
@@ -90,8 +90,11 @@ func TestWhatIsWrongIsNamed(t *testing.T) {
 		"mode=ldaps": "",
 		"mode=ldaps|server1=" + silent + "|server2=" + s.Address: "",
 		"server1=" + silent:                   "connection refused",
-		"mode=ldaps|verify=1":                 "a CA that this node does not trust",
-		"mode=ldap+starttls|verify=1":         "a CA that this node does not trust",
+		"mode=ldaps|verify=0|capath=":         "",
+		"mode=ldaps|capath=":                  "a CA that this node does not trust",
+		"capath=":                             "a CA that this node does not trust",
+		"mode=ldaps|verify=1|capath=":         "a CA that this node does not trust",
+		"mode=ldap+starttls|verify=1|capath=": "a CA that this node does not trust",
 		"mode=ldaps|port=" + directory.Port:   "server '" + s.Address + "'",
 		"mode=ldaps|verify=1|capath=" + other: "capath: ",
 		"bind_dn=cn=none," + directory.Base:   "rejected the bind_dn 'cn=none," + directory.Base + "' or its password",

@@ -39,7 +39,7 @@ func interrupted(r Realm, n int, interrupt func()) Realm {
 func TestAServerThatDiesGivesNoVerdict(t *testing.T) {
 	system.Test(t)
 	s := directory.Serve(t, entries(2))
-	r := realm(t, s)
+	r := realm(t, s, "mode=ldap") // in which each write is a request
 	for n := 1; n <= 3; n++ {
 		if err := interrupted(r, n, s.Kill).Authenticate(t.Context(), "u1", "u1"); !errors.Is(err, access.ErrUnavailable) {
 			t.Errorf("request %d of a login: got %v, want an outage", n, err)

@@ -108,7 +108,7 @@ export function UserFields({ values, before, set, errors }: Editor) {
 	);
 }
 
-const directory = ["server1 server2 port mode verify", "filter group_dn group_filter"];
+const directory = ["server1 server2 port mode verify capath", "filter group_dn group_filter"];
 
 /** For each type of realm, the fields of its server and those of its users. */
 const realmTypes: Record<string, [string, string]> = {
