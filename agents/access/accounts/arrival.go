@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"etcpve/agents/access"
@@ -64,21 +65,62 @@ func (a Accounts) Arrive(ctx context.Context, r access.RealmConfig, id string, c
 		} else if !ok {
 			return errors.New("groups-claim: the OpenID provider did not send this claim as a list of groups; check the claim's name")
 		}
-		if r.Values["groups-overwrite"] == "1" {
-			leaveGroups(c, id)
-		}
-		for _, one := range groups {
-			name := strings.TrimSpace(fmt.Sprint(one)) + "-" + r.ID
-			if name == "-"+r.ID || schema.CheckFormat("pve-groupid", name) != nil {
-				continue // as Proxmox VE does
-			}
-			if c.Groups[name] == nil && r.Values["groups-autocreate"] == "1" {
-				c.Groups[name] = &user.Group{Users: map[string]bool{}}
-			}
-			if c.Groups[name] != nil {
-				c.Groups[name].Users[id] = true
-			}
-		}
-		return nil
+		return a.followClaim(ctx, c, r, id, groupNames(r, groups))
 	})
+}
+
+// groupNames returns the names that the groups of a claim have here. Like Proxmox VE, it skips invalid ones.
+func groupNames(r access.RealmConfig, claimed []any) (names []string) {
+	for _, one := range claimed {
+		name := strings.TrimSpace(fmt.Sprint(one)) + "-" + r.ID
+		if name != "-"+r.ID && schema.CheckFormat("pve-groupid", name) == nil {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// followClaim puts a user into the groups that the provider lists, and takes the user out of those that it
+// has listed before. Other memberships are the administrator's, and stay unless the realm has groups-overwrite.
+func (a Accounts) followClaim(ctx context.Context, c *user.Config, r access.RealmConfig, id string, listed []string) error {
+	findings, err := access.ReadFindings(a.Tree, r.ID)
+	if err != nil {
+		return err
+	}
+	for name, g := range c.Groups {
+		isManaged := r.Values["groups-overwrite"] == "1" || slices.Contains(findings.Claimed[name], id)
+		if isManaged && !slices.Contains(listed, name) {
+			delete(g.Users, id)
+		}
+	}
+	hasJoined := false
+	for _, name := range listed {
+		if c.Groups[name] == nil && r.Values["groups-autocreate"] == "1" {
+			c.Groups[name] = &user.Group{Users: map[string]bool{}}
+		}
+		if g := c.Groups[name]; g != nil && !g.Users[id] {
+			g.Users[id], hasJoined = true, true
+		}
+	}
+	err = access.EditFindings(ctx, a.Tree, r.ID, func(f access.Findings) access.Findings { return withClaim(f, c, id, listed) })
+	if hasJoined { // a login that gains nothing must also work without quorum
+		return err
+	}
+	return nil
+}
+
+// withClaim adds the groups that are listed for a user, and forgets the users and groups that no longer
+// exist. A membership that has ended stays, so that it ends again after an old user.cfg is put back.
+func withClaim(f access.Findings, c *user.Config, id string, listed []string) access.Findings {
+	claimed := map[string][]string{}
+	for name := range c.Groups {
+		users := slices.DeleteFunc(slices.Clone(f.Claimed[name]), func(other string) bool { return c.Users[other] == nil })
+		if slices.Contains(listed, name) && !slices.Contains(users, id) {
+			users = append(users, id)
+		}
+		if len(users) > 0 {
+			claimed[name] = users
+		}
+	}
+	return access.Findings{Claimed: claimed}
 }

@@ -68,6 +68,24 @@ func TestUsersOfAProviderComeIn(t *testing.T) {
 	if a := d.do("POST", "/access/openid/login", nil, brought...); a.Status != 401 {
 		t.Errorf("another realm's state: %+v", a)
 	}
+	define("\tgroups-claim groups\n")
+	d.Put("user.cfg", d.Read("user.cfg")+"group:admins-sso:::\ngroup:local-sso:bea@sso::\nacl:1:/:@admins-sso:Administrator:\n")
+	wantAdministrator := func(when string, want bool, groups ...string) {
+		t.Helper()
+		a := d.do("POST", "/access/openid/login", nil, visit(groups...)...)
+		if got := d.do("GET", "/access/users/ann@pve", a).Status == 200; a.Status != 200 || got != want {
+			t.Errorf("%s: the login gives %d, and she is Administrator: %v; want 200 and %v", when, a.Status, got, want)
+		}
+	}
+	wantAdministrator("in admins", true, "staff", "admins")
+	asAdministrator := d.Read("user.cfg")
+	wantAdministrator("without the claim", true)
+	wantAdministrator("taken out of admins", false, "staff")
+	d.Put("user.cfg", asAdministrator)
+	wantAdministrator("after an old user.cfg was put back", false, "staff")
+	if text := d.Read("user.cfg"); !strings.Contains(text, "group:local-sso:bea@sso:") || !strings.Contains(text, "group:staff-sso:bea@sso:") {
+		t.Errorf("she has lost a group that is still listed, or one that the provider never gave:\n%s", text)
+	}
 	d.Put("user.cfg", strings.Replace(d.Read("user.cfg"), "bea@sso:1:", "bea@sso:0:", 1))
 	if a := d.do("POST", "/access/openid/login", nil, visit("boss")...); a.Status != 401 || strings.Contains(d.Read("user.cfg"), "boss") {
 		t.Errorf("a disabled user: %+v", a)

@@ -17,7 +17,7 @@ func isListed(e journal.Edit) bool { return !e.Dir && !IsState(e.Path) }
 // IsState reports whether a file or directory holds what nodes note by themselves, such as
 // tasks, locks, the holders of guests and the trash.
 func IsState(name string) bool {
-	for _, dir := range []string{layout.LockDir, layout.ClusterID, layout.UsedVMIDs, "priv/backup-baselines", "priv/datastores", "priv/failed-backups", "priv/inventory", "priv/jobs", "priv/login-unlocks", "priv/realm-identities", "priv/replication", "priv/gitops/state", "priv/gitops/paths", "priv/gitops/identities"} {
+	for _, dir := range []string{layout.LockDir, layout.ClusterID, layout.UsedVMIDs, "priv/backup-baselines", "priv/datastores", "priv/failed-backups", "priv/inventory", "priv/jobs", "priv/login-unlocks", "priv/realm-findings", "priv/realm-identities", "priv/replication", "priv/gitops/state", "priv/gitops/paths", "priv/gitops/identities"} {
 		if name == dir || strings.HasPrefix(name, dir+"/") {
 			return true
 		}
