@@ -97,7 +97,7 @@ func (r Rules) CheckAny(c Caller, path string, privileges ...string) error {
 }
 
 // Active returns why a caller may do nothing at all: there is none such, the realm
-// was deleted, a sync has blocked the user, or user or token are disabled or expired.
+// was deleted, the user is blocked, or user or token are disabled or expired.
 func (r Rules) Active(c Caller) error {
 	u := r.Users[c.User]
 	realm := c.User[strings.LastIndex(c.User, "@")+1:]

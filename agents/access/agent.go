@@ -24,14 +24,15 @@ import (
 
 // Options say where an agent works. All are required.
 type Options struct {
-	Tree string // where the cluster file system is mounted
-	Node string // the local node
-	Log  *slog.Logger
+	Tree   string // where the cluster file system is mounted
+	Node   string // the local node
+	Realms Realms // whose directories are checked
+	Log    *slog.Logger
 }
 
 // An Agent replaces the key that signs tickets, every day and whenever its two
 // files do not belong together. The first one is made with the other keys of a
-// cluster, by "pvecm updatecerts".
+// cluster, by "pvecm updatecerts". It also runs the daily check of directory users.
 type Agent struct {
 	Options
 	now  func() time.Time
@@ -77,7 +78,14 @@ func (r Replacement) Describe() reconcile.Step {
 func (a *Agent) Loop() *reconcile.Loop { return a.loop() }
 
 // Run works until ctx ends.
-func (a *Agent) Run(ctx context.Context) error { return a.Loop().Run(ctx) }
+func (a *Agent) Run(ctx context.Context) error {
+	ctx, stop := context.WithCancel(ctx)
+	var checking sync.WaitGroup
+	defer checking.Wait()
+	defer stop()
+	checking.Go(func() { dailyCheck{a.Options}.run(ctx) })
+	return a.Loop().Run(ctx)
+}
 
 // Desired reads the files of the key.
 func (a *Agent) Desired(v *view.View, _ string) (Pair, error) {

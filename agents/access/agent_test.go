@@ -22,7 +22,7 @@ func newAgents(t *testing.T) (*Agent, *Agent, *Authenticator) {
 		}
 	}
 	log := slog.New(slog.DiscardHandler)
-	return NewAgent(Options{tree, "n1", log}), NewAgent(Options{tree, "n2", log}), NewAuthenticator(tree)
+	return NewAgent(Options{Tree: tree, Node: "n1", Log: log}), NewAgent(Options{Tree: tree, Node: "n2", Log: log}), NewAuthenticator(tree)
 }
 
 func read(t *testing.T, a *Agent, name string) string {

@@ -11,7 +11,7 @@ import (
 
 // A Directory is a realm whose server knows more of its users than their passwords.
 type Directory interface {
-	Realm
+	Defined
 
 	// Check returns why the server could not be asked about users. It changes nothing.
 	Check(ctx context.Context) error
@@ -21,6 +21,10 @@ type Directory interface {
 
 	// List returns all users, and all groups.
 	List(ctx context.Context) (Listing, error)
+
+	// Lookup searches for each of some users, and returns the entries of those who exist, by name.
+	// The error is an errors.ErrUnsupported if the realm's settings allow no search.
+	Lookup(ctx context.Context, names []string) (map[string]Entry, error)
 }
 
 // ErrTLS is in the error for a directory's server that was reached, but with which TLS has failed.

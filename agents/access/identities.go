@@ -41,12 +41,16 @@ type Block string
 const (
 	BlockNamesake Block = "namesake" // another entry of the directory has the name
 	BlockDisabled Block = "disabled" // the directory has disabled the account
+	BlockVanished Block = "vanished" // the search that once found the user no longer does
 )
 
 // Explain returns the error for a blocked user or group of a realm.
 func (b Block) Explain(o kept.Object, realm string) error {
-	if b == BlockDisabled {
+	switch b {
+	case BlockDisabled:
 		return fmt.Errorf("user '%s' is disabled or expired in the directory", o.Name())
+	case BlockVanished:
+		return fmt.Errorf("user '%s' is no longer in the directory", o.Name())
 	}
 	return fmt.Errorf("%s '%s' is blocked, because its UUID in the directory has changed: if it is the same %[1]s, run 'pveum realm confirm %[3]s --%[1]ss %[2]s'; otherwise delete it and sync again",
 		o.Type(), o.Name(), realm)

@@ -186,6 +186,9 @@ func (a *Authenticator) CheckPassword(ctx context.Context, realms Realms, name, 
 		return Caller{}, config, err
 	}
 	who, err := a.admit(Caller{User: short + "@" + config.ID})
+	if directory, ok := realm.(Directory); ok && err == nil {
+		_ = noteLogin(ctx, a.tree, directory, config, short) // a login needs no quorum, and the daily check notes the user too
+	}
 	return who, config, err
 }
 
@@ -193,20 +196,23 @@ func (a *Authenticator) CheckPassword(ctx context.Context, realms Realms, name, 
 func (a *Authenticator) authenticate(ctx context.Context, all Identities, realm Realm, realmID, name, password string) error {
 	known := all.Realms[realmID]
 	directory, isDirectory := realm.(Directory)
-	if !isDirectory || known.UUIDs[name] == "" {
+	isBound := known.UUIDs[name] != ""
+	isSuspended := func(b Block) bool { return b == BlockDisabled || b == BlockVanished }
+	needsEntry := isBound || isSuspended(known.Blocked[name])
+	if !isDirectory || !needsEntry {
 		return realm.Authenticate(ctx, name, password)
 	}
 	entry, err := directory.Identify(ctx, name, password)
 	switch {
 	case err != nil:
 		return err
-	case entry.Identity() != known.UUIDs[name]: // the client has the password, so it may learn the reason
+	case isBound && entry.Identity() != known.UUIDs[name]: // the client has the password, so it may learn the reason
 		return &method.Refusal{Status: http.StatusUnauthorized, Text: BlockNamesake.Explain(kept.User.Named(name+"@"+realmID), realmID).Error()}
-	case known.Blocked[name] != BlockDisabled || entry.Disabled:
+	case !isSuspended(known.Blocked[name]) || entry.Disabled:
 		return nil
 	}
-	err = EditIdentities(ctx, a.tree, realmID, func(r *RealmIdentities) error { // the user need not wait for the next sync
-		if r.Blocked[name] == BlockDisabled {
+	err = EditIdentities(ctx, a.tree, realmID, func(r *RealmIdentities) error { // the user need not wait for the next check
+		if isSuspended(r.Blocked[name]) {
 			delete(r.Blocked, name)
 		}
 		return nil

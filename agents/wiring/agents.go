@@ -159,7 +159,7 @@ type newAgent func(env, *slog.Logger) (agent, error)
 // others are the agents that run no guests.
 var others = map[string]newAgent{
 	"access": func(p env, log *slog.Logger) (agent, error) {
-		return access.NewAgent(access.Options{Tree: p.Tree, Node: p.Node, Log: log}), nil
+		return access.NewAgent(access.Options{Tree: p.Tree, Node: p.Node, Realms: plugins.Realms(host.System{}, p.Tree), Log: log}), nil
 	},
 	"alerts": newAlerts,
 	"ceph":   newCeph,

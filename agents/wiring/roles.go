@@ -31,7 +31,7 @@ type role struct {
 
 // roles has a row for each agent.
 var roles = map[string]role{
-	"access":             {agentsProcess, true, "Replaces the key that signs tickets (priv/authkey.key and authkey.pub) once a day, on one of the nodes. The previous key stays in authkey.pub.old.", ""},
+	"access":             {agentsProcess, true, "Replaces the key that signs tickets (priv/authkey.key and authkey.pub) once a day, on one of the nodes. The previous key stays in authkey.pub.old. Also once a day, it blocks the users who have left their LDAP or Active Directory server.", "domains.cfg 5"},
 	"alerts":             {agentsProcess, false, "Keeps the node's part of the list of problems, sends the alerts of alerts.cfg, retries failed notifications, and forwards root's mail.", "etcpve-alerts 7"},
 	"ceph":               {agentsProcess, true, "Creates and runs the Ceph cluster that ceph/cluster.cfg describes: monitors, managers, OSDs, pools and file systems.", "etcpve-ceph 7"},
 	"ceph-health":        {agentsProcess, false, "Starts the agent alerts, which notifies of Ceph's health checks.", "pveceph 1"},

@@ -64,6 +64,7 @@ func (r *rollCall) noteIdentities(content string) {
 func (r *rollCall) reportBlocks() {
 	for _, o := range slices.Sorted(maps.Keys(r.listed.uuids)) {
 		wasDisabled := r.Blocked[access.IdentityKey(o, r.listed.realm)] == access.BlockDisabled
+		hadVanished := r.Blocked[access.IdentityKey(o, r.listed.realm)] == access.BlockVanished
 		switch {
 		case r.listed.namesakes[o]:
 			r.log.Warnf("%v", r.listed.explainNamesake(o))
@@ -72,6 +73,8 @@ func (r *rollCall) reportBlocks() {
 			r.log.Printf("block user '%s', who is disabled or expired in the directory", o.Name())
 		case !r.listed.disabled[o] && wasDisabled:
 			r.log.Printf("unblock user '%s', who is enabled in the directory again", o.Name())
+		case hadVanished:
+			r.log.Printf("unblock user '%s', who is in the directory again", o.Name())
 		}
 	}
 }

@@ -207,7 +207,17 @@ func (d domain) runSync(ctx context.Context, values map[string]string, log accou
 		return fmt.Errorf("realm '%s': %w", s.Realm.ID, err)
 	}
 	log.Printf("the directory lists %d users and %d groups", len(l.Users), len(l.Groups))
-	if err := d.accounts.Sync(ctx, s, l, log); err != nil {
+	err = d.accounts.Sync(ctx, s, l, log)
+	if !s.Preview { // also if the listing was refused as empty: the last user may have left
+		changes, failure := access.CheckUsers(ctx, d.Tree, from, s.Realm)
+		for _, line := range changes {
+			log.Printf("%s", line)
+		}
+		if failure != nil {
+			log.Warnf("users who have left the directory were not blocked: %v", failure)
+		}
+	}
+	if err != nil {
 		return fmt.Errorf("realm '%s': %w", s.Realm.ID, err)
 	}
 	if s.Preview {

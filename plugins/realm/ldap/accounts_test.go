@@ -54,6 +54,14 @@ func checkAccountsFollowTheController(t *testing.T, r Realm) {
 	}
 	const works, isDisabled, isNamesake = "<nil>", "disabled or expired in the directory", "its UUID in the directory has changed"
 
+	check := func() error {
+		_, err := access.CheckUsers(ctx, r.Tree, r, r.RealmConfig)
+		return err
+	}
+	set("userAccountControl", "514")
+	want("the token of a disabled account after the daily check", cmp.Or(check(), token()), isDisabled)
+	set("userAccountControl", "512")
+	want("the token after the next one", cmp.Or(check(), token()), works)
 	set("userAccountControl", "514")
 	want("the token of a disabled account", cmp.Or(sync(), token()), isDisabled)
 	set("userAccountControl", "512")
@@ -71,8 +79,9 @@ func checkAccountsFollowTheController(t *testing.T, r Realm) {
 
 	set("sAMAccountName", "bobby")
 	set("userPrincipalName", "bob@"+directory.Domain)
-	want("his login by userPrincipalName", login("His alone 1"), works)
+	want("his login by userPrincipalName", cmp.Or(check(), token(), login("His alone 1")), works)
 	set("userPrincipalName", "bobby@"+directory.Domain)
+	want("the token once no account has his name", cmp.Or(check(), token()), "no longer in the directory")
 	administer(t, r, func(c *connection) error {
 		return addUser(c, "robert", "Another one 1", "userPrincipalName", "bob@"+directory.Domain)
 	})

@@ -16,7 +16,7 @@ var (
 	uuidAttributes = []string{"objectGUID", "nsUniqueId", "entryUUID"}
 
 	// accountAttributes are those that newEntry interprets.
-	accountAttributes = slices.Concat(uuidAttributes, []string{"userAccountControl", "accountExpires"})
+	accountAttributes = slices.Concat(uuidAttributes, []string{"userAccountControl", "accountExpires", "nsAccountLock", "pwdAccountLockedTime"})
 )
 
 // Active Directory's flag in userAccountControl, and the unit and epoch of accountExpires.
@@ -25,6 +25,10 @@ const (
 	ticksPerSecond    = 10_000_000
 	secondsBefore1970 = 11_644_473_600
 )
+
+// lockedForGood is the pwdAccountLockedTime by which an administrator locks an account in OpenLDAP. Other
+// times come from wrong passwords, which anybody can send.
+const lockedForGood = "000001010000Z"
 
 func newEntry(found *ldap.Entry) access.Entry {
 	e := access.Entry{DN: found.DN, Attributes: map[string][]string{}}
@@ -37,6 +41,7 @@ func newEntry(found *ldap.Entry) access.Entry {
 	flags, _ := strconv.ParseInt(e.First("userAccountControl"), 10, 64) // other directories have neither
 	expiry, _ := strconv.ParseInt(e.First("accountExpires"), 10, 64)
 	hasExpired := expiry > 0 && expiry/ticksPerSecond-secondsBefore1970 < time.Now().Unix()
-	e.Disabled = flags&accountDisabled != 0 || hasExpired
+	isLocked := strings.EqualFold(e.First("nsAccountLock"), "true") || e.First("pwdAccountLockedTime") == lockedForGood
+	e.Disabled = flags&accountDisabled != 0 || hasExpired || isLocked
 	return e
 }

@@ -63,14 +63,14 @@ func (r Realm) bind(ctx context.Context, name, password string, needsEntry bool)
 		return e, unavailable(err)
 	}
 	defer c.close()
-	id := name
+	var id string
 	if r.Type != "ad" {
 		if e, err = r.find(c, name); err != nil {
 			return e, err
 		}
 		id = e.DN
-	} else if !strings.Contains(name, "@") {
-		id += "@" + r.Values["domain"]
+	} else {
+		id = r.principal(name)
 	}
 	switch err = c.Bind(id, password); {
 	case ldap.IsErrorWithCode(err, ldap.LDAPResultInvalidCredentials):
@@ -82,6 +82,14 @@ func (r Realm) bind(ctx context.Context, name, password string, needsEntry bool)
 		return e, unavailable(c.explain(err))
 	}
 	return e, c.explain(err)
+}
+
+// principal returns the name under which an Active Directory lets a user in.
+func (r Realm) principal(name string) string {
+	if strings.Contains(name, "@") {
+		return name
+	}
+	return name + "@" + r.Values["domain"]
 }
 
 func unavailable(err error) error { return fmt.Errorf("%w: %w", access.ErrUnavailable, err) }
