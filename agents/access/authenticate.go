@@ -9,6 +9,7 @@ import (
 
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/reading"
+	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/user"
 )
 
@@ -30,7 +31,8 @@ type Authenticator struct {
 	users   userFiles
 	secrets reading.Files[string] // of tokens
 
-	publicKeys reading.Files[parsedKey]
+	publicKeys  reading.Files[parsedKey]
+	revocations reading.Files[parsedRevocations]
 }
 
 // NewAuthenticator returns an authenticator for a tree.
@@ -41,6 +43,10 @@ func NewAuthenticator(tree string) *Authenticator {
 	a.publicKeys.Parse = func(path string, text []byte) parsedKey {
 		key, err := parsePublicKey(filepath.Base(path), text)
 		return parsedKey{key, err}
+	}
+	a.revocations.Parse = func(_ string, text []byte) parsedRevocations {
+		all, err := kept.ParseRevocations(string(text))
+		return parsedRevocations{all, err}
 	}
 	return a
 }

@@ -185,6 +185,11 @@ func (a *Authenticator) CheckPassword(ctx context.Context, realms Realms, name, 
 	if err := a.authenticate(ctx, rules.identities, realm, config.ID, short, password); err != nil {
 		return Caller{}, config, err
 	}
+	if config.Type == "pve" {
+		if err := a.refuseRevokedPassword(short); err != nil {
+			return Caller{}, config, err
+		}
+	}
 	who, err := a.admit(Caller{User: short + "@" + config.ID})
 	if directory, ok := realm.(Directory); ok && err == nil {
 		_ = noteLogin(ctx, a.tree, directory, config, short) // a login needs no quorum, and the daily check notes the user too

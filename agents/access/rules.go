@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"time"
 
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/reading"
@@ -159,18 +160,22 @@ func (a *Authenticator) RightsIn(c Caller, users string, deleted []byte) (method
 	return rules, rules.Active(c)
 }
 
-// signFor signs a ticket of a user or token. In the second in which a user took the name of a deleted one,
-// it is dated a second ahead.
+// signFor signs a ticket of a user or token. In the second in which a user took the name of a deleted one
+// or got a new password, it is dated a second ahead.
 func (a *Authenticator) signFor(name string, t ticket) (string, error) {
 	now, err := a.users.read(a.tree)
 	if err != nil {
 		return "", err
 	}
-	t.made = now.records.TicketsFrom(name)
+	revoked, err := a.readRevocations()
+	if err != nil {
+		return "", err
+	}
+	t.made = time.Unix(max(now.records.TicketsFrom(name).Unix(), revoked.Sessions[name].From), 0)
 	return a.sign(t)
 }
 
-// admitHolder is admit for the holder of a ticket, which must not be older than the user.
+// admitHolder is admit for the holder of a ticket, which must not be older than the user or the password.
 func (a *Authenticator) admitHolder(c Caller, t ticket) (Caller, error) {
 	now, err := a.users.read(a.tree)
 	if err == nil {
@@ -179,7 +184,13 @@ func (a *Authenticator) admitHolder(c Caller, t ticket) (Caller, error) {
 	if err != nil {
 		return Caller{}, err
 	}
-	if t.made.Before(now.records.TicketsFrom(c.String())) {
+	revoked, err := a.readRevocations()
+	if err != nil {
+		return Caller{}, err
+	}
+	end := revoked.Sessions[c.String()]
+	hasEnded := t.made.Unix() < end.From && t.session != end.Spared
+	if hasEnded || t.made.Before(now.records.TicketsFrom(c.String())) {
 		return Caller{}, errTicket
 	}
 	return c, nil

@@ -23,6 +23,7 @@ var errTicket = errors.New("invalid ticket")
 type ticket struct {
 	prefix, data, bound string
 	made                time.Time
+	session             string // of one that was opened: see SessionOf
 }
 
 // plain is the part that everybody can read.
@@ -74,7 +75,7 @@ func open(key *rsa.PublicKey, prefix, text, bound string) (ticket, error) {
 	if err != nil || e != nil {
 		return ticket{}, errTicket
 	}
-	t := ticket{prefix: prefix, bound: bound, made: time.Unix(made, 0)}
+	t := ticket{prefix: prefix, bound: bound, made: time.Unix(made, 0), session: SessionOf(text)}
 	if last == 2 {
 		t.data = unescaper.Replace(fields[1])
 	}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/user"
 )
 
@@ -45,14 +46,17 @@ func (a *Authenticator) verifySecret(value string) (Caller, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return Caller{}, err
 	}
-	kept, exists := user.Secret(secrets, id)
-	given, want := sha256.Sum256([]byte(secret)), sha256.Sum256([]byte(kept))
+	stored, exists := user.Secret(secrets, id)
+	given, want := sha256.Sum256([]byte(secret)), sha256.Sum256([]byte(stored))
 	if subtle.ConstantTimeCompare(given[:], want[:]) != 1 || !exists {
 		return Caller{}, errToken
 	}
 	c, err := ParseCaller(id)
 	if err != nil || c.Token == "" {
 		return Caller{}, errToken
+	}
+	if err := a.refuseRevoked(kept.Secret{File: user.TokenFile, Owner: id, Value: stored}); err != nil {
+		return Caller{}, err
 	}
 	return a.admit(c)
 }

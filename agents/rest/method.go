@@ -23,6 +23,9 @@ func (a *Agent) call(m *method.Method, r *http.Request) (*method.Call, error) {
 	}
 	from, _, _ := net.SplitHostPort(r.RemoteAddr)
 	c := &method.Call{Caller: caller, From: from, Proxy: trustedProxy(r), Site: "https://" + r.Host, Origin: ownOrigin(r)}
+	if ticket, ok := ticketOf(r); ok && caller.Token == "" {
+		c.Session = access.SessionOf(ticket)
+	}
 	if c.Values, c.Lists, err = values(m, r); err != nil {
 		return nil, &method.Refusal{Status: http.StatusBadRequest, Text: err.Error()}
 	}
@@ -90,13 +93,20 @@ func (a *Agent) who(r *http.Request) (access.Caller, error) {
 	if strings.HasPrefix(header, "PVEAPIToken") {
 		return a.verifyToken(r, header)
 	}
-	ticket, _ := strings.CutPrefix(header, ticketName+"=")
-	if cookie, ok := ticketCookie(r); ok {
-		ticket = cookie
-	} else if ticket == header {
+	ticket, ok := ticketOf(r)
+	if !ok {
 		return access.Caller{}, errNoTicket
 	}
-	return a.Who.VerifyTicket(unescape(ticket))
+	return a.Who.VerifyTicket(ticket)
+}
+
+// ticketOf returns the ticket in a request's cookie, or else in its Authorization header.
+func ticketOf(r *http.Request) (string, bool) {
+	ticket, ok := ticketCookie(r)
+	if !ok {
+		ticket, ok = strings.CutPrefix(r.Header.Get("Authorization"), ticketName+"=")
+	}
+	return unescape(ticket), ok
 }
 
 // ticketCookie returns the ticket in a request's cookies. Request.Cookie skips one with a user name that is not ASCII.

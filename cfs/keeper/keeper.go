@@ -3,7 +3,7 @@
 //
 // It owns the writes to priv/.kept. They are made on the node that saves, before the save itself
 // is proposed, so no node ever sees the save without them, and each is harmless if the save then
-// fails. The package never changes what is saved.
+// fails. The package never changes what is saved, but takes revoked secrets out again afterwards.
 package keeper
 
 import (
@@ -77,6 +77,9 @@ func (k *Keeper) preparationOf(path string) preparation {
 	}
 	if _, ok := firewall.ScopeOf(path); ok {
 		return k.prepareFirewall
+	}
+	if kept.IsRevocable(path) {
+		return k.prepareRevocable
 	}
 	if !k.Repairing && k.isIdentity(path) {
 		return k.prepareIdentity

@@ -181,7 +181,7 @@ type restoration struct {
 // isIdentity reports whether a file makes the cluster or a node what it is now: an older
 // one would shut others out.
 func isIdentity(path string) bool {
-	names := []string{corosync.File, layout.ClusterID, "authkey.pub", "authkey.pub.old", "priv/authkey.key", "pve-root-ca.pem", "priv/pve-root-ca.key", "priv/pve-root-ca.srl", "pve-www.key", layout.GossipKey, kept.AccessFile}
+	names := []string{corosync.File, layout.ClusterID, "authkey.pub", "authkey.pub.old", "priv/authkey.key", "pve-root-ca.pem", "priv/pve-root-ca.key", "priv/pve-root-ca.srl", "pve-www.key", layout.GossipKey, kept.AccessFile, kept.RevokedFile}
 	return slices.Contains(names, path) || strings.HasPrefix(path, "nodes/") && strings.HasPrefix(filepath.Base(path), "pve-ssl.") || strings.HasPrefix(path, "priv/lock/")
 }
 

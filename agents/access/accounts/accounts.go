@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"strconv"
 
+	"etcpve/agents/access"
+	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
@@ -90,8 +92,12 @@ func (a Accounts) factors(ctx context.Context, change func(user.Factors) bool) e
 	})
 }
 
-// DeleteFactor takes a second factor from a user, or all if id is "".
+// DeleteFactor takes a second factor from a user, or all if id is "", for good.
 func (a Accounts) DeleteFactor(ctx context.Context, name, id string) error {
+	return access.Revoking(ctx, a.Tree, kept.User.Named(name), func() error { return a.removeFactor(ctx, name, id) })
+}
+
+func (a Accounts) removeFactor(ctx context.Context, name, id string) error {
 	found := false
 	err := a.factors(ctx, func(f user.Factors) bool {
 		found = f.Remove(name, id)

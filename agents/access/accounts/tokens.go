@@ -52,8 +52,16 @@ func (a Accounts) tokenPolicy() (tokenpolicy.Policy, error) {
 	return tokenpolicy.Of(options), err
 }
 
-// ModifyToken changes a token. If it is to have a new secret, that is returned.
+// ModifyToken changes a token. If it is to have a new secret, that is returned, and the old one is revoked.
 func (a Accounts) ModifyToken(ctx context.Context, id access.Caller, s Settings) (secret string, err error) {
+	err = access.Revoking(ctx, a.Tree, kept.Token.Named(id.String()), func() (err error) {
+		secret, err = a.modifyToken(ctx, id, s)
+		return err
+	})
+	return secret, err
+}
+
+func (a Accounts) modifyToken(ctx context.Context, id access.Caller, s Settings) (secret string, err error) {
 	policy, err := a.tokenPolicy()
 	if err != nil {
 		return "", err
@@ -136,9 +144,13 @@ func (a Accounts) keepSecret(ctx context.Context, id access.Caller, secret strin
 	})
 }
 
-// DeleteToken removes a token. That revokes its secret for good: an old user.cfg that is put back
-// does not revive it.
+// DeleteToken removes a token. That revokes its secret for good: old files that are put back
+// do not revive it.
 func (a Accounts) DeleteToken(ctx context.Context, id access.Caller) error {
+	return access.Revoking(ctx, a.Tree, kept.Token.Named(id.String()), func() error { return a.deleteToken(ctx, id) })
+}
+
+func (a Accounts) deleteToken(ctx context.Context, id access.Caller) error {
 	_, err := a.token(ctx, "deleting token", id, true, func(u *user.User) (bool, error) {
 		if u.Tokens[id.Token] == nil {
 			return false, absentToken(id)

@@ -113,7 +113,7 @@ func (a Accounts) DeleteUser(ctx context.Context, name string) error {
 		return err
 	}
 	// Who gets the name later is somebody else, in a tree that is no mount too.
-	if err := a.DeleteFactor(ctx, name, ""); err != nil {
+	if err := a.removeFactor(ctx, name, ""); err != nil {
 		return err
 	}
 	for _, token := range tokens {

@@ -154,5 +154,10 @@ func (d domain) password(ctx context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return nil, d.logChange(c, realm.SetPassword(ctx, name, c.Values["password"]), "changed password for user '%s'", id)
+	ownSession := ""
+	if id == c.Caller.User {
+		ownSession = c.Session
+	}
+	err = d.Who.ChangePassword(ctx, id, ownSession, func() error { return realm.SetPassword(ctx, name, c.Values["password"]) })
+	return nil, d.logChange(c, err, "changed password for user '%s'", id)
 }

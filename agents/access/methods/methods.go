@@ -100,7 +100,7 @@ func (d domain) login() []method.Method {
 				"vncticket": schema.Text().Must().Help("The console ticket to verify."),
 			}},
 		{At: "PUT /access/password", Tool: "pveum passwd <userid>", Do: d.password, For: method.People, Authorize: either(self, both(inRealm, d.over("", "User.Modify"))),
-			Text: "Change a user's password. In the pam realm, this changes the Linux password on this node.", Keys: name("userid").With(schema.Keys{
+			Text: "Change a user's password, and end the user's other sessions. In the pam realm, this changes the Linux password on this node.", Keys: name("userid").With(schema.Keys{
 				"confirmation-password": schema.Text().Long(64).Short(5).Help("Your own current password, to confirm the change. root does not need to give it."),
 				"password":              schema.Text().Long(64).Short(8).Must().Help("The new password."),
 			})},

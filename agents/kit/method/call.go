@@ -70,6 +70,9 @@ type Call struct {
 	Proxy  string              // address of the trusted reverse proxy that has given From; "" for none
 	Origin string              // of this server's own web page, if that makes the call
 
+	// Session identifies the ticket with which the call is made; "" for a token or a shell.
+	Session string
+
 	// Warn tells whoever waits for the answer what they should know besides. It is nil
 	// where nobody would read that.
 	Warn func(text string)
