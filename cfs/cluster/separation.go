@@ -26,6 +26,22 @@ type separationEdit struct {
 	Apply  func(text string) (string, error)
 	Notice string // what has changed, and why
 	Remedy string // what the operator must do if the edit fails
+
+	Creates bool // the file, if it is missing
+}
+
+// KeysSharedFile exists in the tree of a member in local mode. If the node leaves its cluster
+// with that tree, the next "pvecm updatecerts" gives it keys of its own.
+const KeysSharedFile = "priv/keys-of-cluster"
+
+// markSharedKeys leaves the keys themselves alone, because a repair in local mode needs them.
+var markSharedKeys = separationEdit{
+	File: KeysSharedFile, Creates: true,
+	Apply: func(string) (string, error) {
+		return "Without corosync.conf, 'pvecm updatecerts' replaces the CA and the key for login tickets.\n", nil
+	},
+	Notice: "this node gets a new CA and a new key for login tickets if it leaves its cluster",
+	Remedy: "this node keeps the keys of its cluster if it leaves; see \"Replacing the keys\" in pvecm(1)",
 }
 
 // separationEdits are made in local mode, and when a removed node continues alone.
@@ -156,6 +172,9 @@ func (c *Cluster) Separate(ctx context.Context) (r SeparationResult) {
 	defer s.mu.Unlock()
 	if !s.begun { // once the resources are ignored, no guest counts as an HA guest
 		s.begun, s.pending = true, append(c.editsOfHAGuests(), separationEdits...)
+		if _, hasKeys := c.config.Tree.Lookup(authorityKey); hasKeys && c.config.Local {
+			s.pending = append(s.pending, markSharedKeys)
+		}
 	}
 	var failed []separationEdit
 	for _, edit := range s.pending {
@@ -181,7 +200,7 @@ func (c *Cluster) hasOtherMembers() bool {
 
 func (c *Cluster) applySeparationEdit(ctx context.Context, edit separationEdit) (hasChanged bool, err error) {
 	e, exists := c.config.Tree.Lookup(edit.File)
-	if !exists {
+	if !exists && !edit.Creates {
 		return false, nil
 	}
 	text, err := edit.Apply(string(e.Data))

@@ -413,7 +413,7 @@ func hideTyping() (restore func()) {
 	return func() { unix.IoctlSetTermios(fd, unix.TCSETS, old) }
 }
 
-func delnode(_ context.Context, c *cli.Call) error {
+func delnode(ctx context.Context, c *cli.Call) error {
 	node := c.Value("node")
 	r, err := of(c).report()
 	if err != nil {
@@ -431,5 +431,13 @@ func delnode(_ context.Context, c *cli.Call) error {
 	if cephcluster.Parse(string(content)).HasDaemonsOn(node) {
 		fmt.Fprintf(c.Out, "Ceph still has daemons or OSDs of %s; to remove them, run 'pveceph node remove %[1]s'\n", node)
 	}
+	if of(c).socket != control.Path {
+		return nil // a trial beside the node itself is mounted somewhere else
+	}
+	p := mountedTree{mount: defaultMount, say: func(string, ...any) {}}
+	if err := p.revokeTicketKey(ctx); err != nil {
+		return fmt.Errorf("node %s can still make login tickets for the cluster; see \"Replacing the keys\" in pvecm(1): %w", node, err)
+	}
+	fmt.Fprintln(c.Out, "the cluster has a new key for login tickets, so all users have to log in again")
 	return nil
 }

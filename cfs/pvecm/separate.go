@@ -1,6 +1,7 @@
 package pvecm
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -11,7 +12,10 @@ import (
 	"strings"
 
 	"etcpve/cfs/cluster"
+	"etcpve/cfs/format/corosync"
+	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/draft"
 )
 
 const sharedStorageWarning = `warning: this node still has the storages of its former cluster. Two clusters
@@ -60,6 +64,49 @@ func (p mountedTree) replaceKeys(d *daemon) error {
 		return err
 	}
 	return p.own(d)
+}
+
+// finishSeparation replaces the keys of a node that has left its cluster in local mode.
+func (p mountedTree) finishSeparation(d *daemon) error {
+	hasOwnKeys, e1 := p.missing(cluster.KeysSharedFile)
+	hasLeft, e2 := p.missing(corosync.File)
+	if err := errors.Join(e1, e2); err != nil {
+		return err
+	}
+	if hasOwnKeys || !hasLeft {
+		return nil
+	}
+	if err := p.replaceKeys(d); err != nil {
+		return err
+	}
+	return p.remove(cluster.KeysSharedFile)
+}
+
+// revokeTicketKey replaces the key for tickets, which a removed node has too. Unlike after the daily
+// replacement, the earlier keys count no longer, even if an old copy of the tree is put back.
+func (p mountedTree) revokeTicketKey(ctx context.Context) error {
+	var earlier []kept.Secret
+	for _, file := range kept.TicketKeyFiles {
+		content, err := view.Dir(p.mount).Text(file)
+		if err != nil {
+			return err
+		}
+		earlier = append(earlier, kept.Secret{File: file, Value: content})
+	}
+	return retryWithoutQuorum(ctx, func() error { // the removed node may have been the leader
+		if err := p.newTicketKey(); err != nil {
+			return err
+		}
+		if err := p.remove("authkey.pub.old"); err != nil {
+			return err
+		}
+		if err := os.MkdirAll(p.path(kept.Dir), 0o700); err != nil {
+			return err
+		}
+		return draft.Edit(ctx, p.path(kept.RevokedFile), 0o600, func(content string) (string, error) {
+			return kept.EditRevocations(content, func(r *kept.Revocations) { r.Revoke(earlier, nil) })
+		})
+	})
 }
 
 // remove removes a file if it exists.

@@ -54,6 +54,9 @@ func updatecerts(_ context.Context, c *cli.Call) error {
 			return err
 		}
 	}
+	if err := p.finishSeparation(of(c)); err != nil {
+		return fmt.Errorf("this node may still have the keys of its former cluster: %w", err)
+	}
 	if p.lacksAuthority() { // so that there is one to sign what the node shows to the others
 		if _, err := p.authority(); err != nil {
 			return err
