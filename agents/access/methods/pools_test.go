@@ -11,7 +11,7 @@ import (
 
 func serveNetworks(t *testing.T, users string) (*resttest.Tree, *resttest.Server) {
 	tree, s := serve(t)
-	tree.Put(".members", `{"nodename":"n1","version":0,"protocol":1}`)
+	tree.Put(".members", `{"nodename":"n1","version":0}`)
 	tree.Put(sdn.RunningFile, `{"vnets":{"ids":{"lan":{"type":"vnet","zone":"office","vlanaware":1},"flat":{"type":"vnet","zone":"office"}}}}`)
 	tree.Put(user.File, tree.Read(user.File)+"pool:web::::\n"+users)
 	return tree, s

@@ -44,6 +44,8 @@ func Parse(content []byte) (Members, error) {
 	m := Members{Self: file.Self, Protocol: file.Protocol, Cluster: file.Cluster != nil, Nodes: map[string]Node{}}
 	if m.Cluster {
 		m.Name, m.Quorate = file.Cluster.Name, file.Cluster.Quorate != 0
+	} else {
+		m.Protocol = Protocol // a single node announces none: an upgrade restarts its pmxcfs before its agents
 	}
 	for name, n := range file.Nodes {
 		m.Nodes[name] = Node{Online: n.Online != 0, IP: n.IP, Protocol: n.Protocol}

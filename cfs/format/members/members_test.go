@@ -7,7 +7,7 @@ import (
 
 func TestParse(t *testing.T) {
 	for text, want := range map[string]Members{
-		`{"nodename": "a", "version": 4}`: {Self: "a", Nodes: map[string]Node{}},
+		`{"nodename": "a", "version": 4}`: {Self: "a", Nodes: map[string]Node{}, Protocol: Protocol},
 		`{"nodename": "a", "version": 4, "cluster": {"name": "c", "version": 2, "nodes": 2, "quorate": 1},
 		  "nodelist": {"a": {"id": 1, "online": 1, "ip": "10.0.0.1"}, "b": {"id": 2, "online": 0}}}`: {
 			Self: "a", Name: "c", Cluster: true, Quorate: true, Nodes: map[string]Node{"a": {Online: true, IP: "10.0.0.1"}, "b": {}},
@@ -38,10 +38,10 @@ func FuzzParse(f *testing.F) {
 
 func TestOlder(t *testing.T) {
 	for text, want := range map[string][]string{
-		`{"nodename": "a", "protocol": 2}`: nil,
-		`{"nodename": "a"}`:                {"a"},
-		`{"nodename": "a", "protocol": 2, "nodelist": {"a": {"online": 1}, "b": {"online": 1, "protocol": 3}, "c": {"online": 0}}}`: nil,
-		`{"nodename": "a", "protocol": 2, "nodelist": {"c": {"online": 1}, "b": {"online": 1, "protocol": 1}}}`:                     {"b", "c"},
+		`{"nodename": "a", "cluster": {}, "protocol": 2}`: nil,
+		`{"nodename": "a", "cluster": {}}`:                {"a"},
+		`{"nodename": "a", "cluster": {}, "protocol": 2, "nodelist": {"a": {"online": 1}, "b": {"online": 1, "protocol": 3}, "c": {"online": 0}}}`: nil,
+		`{"nodename": "a", "cluster": {}, "protocol": 2, "nodelist": {"c": {"online": 1}, "b": {"online": 1, "protocol": 1}}}`:                     {"b", "c"},
 	} {
 		m, err := Parse([]byte(text))
 		if got := m.Older(2); err != nil || !reflect.DeepEqual(got, want) || m.AllAnnounce(2) != (want == nil) {

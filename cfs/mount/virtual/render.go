@@ -39,11 +39,12 @@ func number(b bool) int {
 // Members renders .members, as node sees it.
 func Members(node string, c Cluster) []byte {
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "{\n\"nodename\": %q,\n\"version\": %d,\n\"protocol\": %d", node, c.Change, members.Protocol)
+	fmt.Fprintf(&b, "{\n\"nodename\": %q,\n\"version\": %d", node, c.Change)
 	if len(c.Nodes) == 0 {
 		b.WriteString("\n}\n")
 		return b.Bytes()
 	}
+	fmt.Fprintf(&b, ",\n\"protocol\": %d", members.Protocol)
 	fmt.Fprintf(&b, ",\n\"cluster\": { \"name\": %q, \"version\": %d, \"nodes\": %d, \"quorate\": %d },\n\"nodelist\": {\n",
 		c.Name, c.Config, len(c.Nodes), number(c.Quorate))
 	for i, n := range c.Nodes {

@@ -15,7 +15,7 @@ import (
 
 func TestFormsAreThoseOfPmxcfs(t *testing.T) {
 	for _, c := range []struct{ name, got, want string }{
-		{"standalone .members", string(Members("c1", Cluster{})), "{\n\"nodename\": \"c1\",\n\"version\": 0,\n\"protocol\": 1\n}\n"},
+		{"standalone .members", string(Members("c1", Cluster{})), "{\n\"nodename\": \"c1\",\n\"version\": 0\n}\n"},
 		{"empty .vmlist", string(renderGuests(1, nil)), "{\n\"version\": 1\n\n}\n"},
 		{".vmlist", string(renderGuests(4, []tree.Guest{
 			{Guest: layout.Guest{VMID: 100, Node: "n1", Kind: layout.QEMU}, Version: 2},
