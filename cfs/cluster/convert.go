@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"time"
 
 	"etcpve/cfs/cluster/home"
@@ -77,22 +76,20 @@ func furnishConverted(h home.Home, t *tree.Tree, node string, definition []byte,
 }
 
 // completeSkeleton creates the directories that Proxmox VE's tree lacks. 'pvecm updatecerts' does that at each
-// start, but a converted node gets its quorum only later.
+// start, but fails on a converted node that gets its quorum only later.
 func (c *Cluster) completeSkeleton(ctx context.Context) {
 	isMissing := func(dir string) bool { _, exists := c.config.Tree.Lookup(dir); return !exists }
 	if c.config.Witness || isMissing("nodes/"+c.config.Node) {
 		return // it has just joined
 	}
-	for {
-		missing := slices.DeleteFunc(layout.Skeleton(c.config.Node), func(dir string) bool { return !isMissing(dir) })
-		if len(missing) == 0 {
-			return
-		}
-		for _, dir := range missing { // what fails is still missing in the next round
-			_, _ = c.order.Propose(ctx, &command.Command{Op: command.Mkdir, Path: dir, Node: c.config.Node, Writer: c.config.ID, Time: c.config.Now().Unix()})
-		}
-		if sleep(ctx, consensus.TickEvery) != nil {
-			return
+	for _, dir := range layout.Skeleton(c.config.Node) {
+		for isMissing(dir) {
+			if c.order.Status().Quorate { // a failed proposal leaves it missing, and is repeated
+				_, _ = c.order.Propose(ctx, &command.Command{Op: command.Mkdir, Path: dir, Node: c.config.Node, Writer: c.config.ID, Time: c.config.Now().Unix()})
+			}
+			if isMissing(dir) && sleep(ctx, reconcileEvery) != nil {
+				return
+			}
 		}
 	}
 }
