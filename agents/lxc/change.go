@@ -88,7 +88,7 @@ func (a *Agent) rewrite(ctx context.Context, vmid uint32, holder int, s *guest.S
 	if !settings.Single(s) && s.Get("ostype") == setup.Unmanaged {
 		return nil
 	}
-	inner, mounts, err := a.setupOf(ctx, s)
+	inner, mounts, err := a.thisHost().setupOf(ctx, s)
 	if err != nil {
 		return err
 	}

@@ -61,7 +61,7 @@ func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
 	if err := wish.During(ctx, func(ctx context.Context) error { return a.runPreStart(ctx, d, script) }); err != nil {
 		return err
 	}
-	order, out, err := a.describe(ctx, vmid, d)
+	order, out, err := a.describe(ctx, vmid, d, a.thisHost())
 	if err != nil {
 		return err
 	}
@@ -137,7 +137,7 @@ func (a *Agent) address(ctx context.Context, vmid uint32) error {
 }
 
 // describe makes what liblxc and the holder are told.
-func (a *Agent) describe(ctx context.Context, vmid uint32, d Desired) (o hold.Order, out settings.Out, err error) {
+func (a *Agent) describe(ctx context.Context, vmid uint32, d Desired, on startHost) (o hold.Order, out settings.Out, err error) {
 	id := strconv.FormatUint(uint64(vmid), 10)
 	maps, err := guest.IDMaps(d.Main)
 	if err != nil {
@@ -148,23 +148,23 @@ func (a *Agent) describe(ctx context.Context, vmid uint32, d Desired) (o hold.Or
 		Debug: d.Main.Bool(layout.LXC, "debug"), HasMounts: settings.HasMounts(d.Main),
 		Owner: hold.Owner{UID: int(guest.HostID(maps, "u")), GID: int(guest.HostID(maps, "g"))},
 	}
-	if err := checkRoot(d.Main); err != nil {
-		return o, out, err
+	if !d.Main.Has("rootfs") {
+		return o, out, errors.New("rootfs: the container has no root volume")
 	}
-	if o.Root, o.Mounts, err = a.mounts(ctx, d.Main, maps); err != nil {
+	if o.Root, o.Mounts, err = on.mounts(ctx, d.Main, maps); err != nil {
 		return o, out, err
 	}
 	for _, key := range d.Main.Series("net") {
 		n, err := nic.Of(vmid, key, d.Main)
 		if err == nil {
-			err = a.admit(ctx, &n)
+			err = on.admit(ctx, &n)
 		}
 		if err != nil {
 			return o, out, &settings.KeyError{Key: key, Err: err}
 		}
 		o.NICs = append(o.NICs, n)
 	}
-	if o.Setup, o.SetupMounts, err = a.setupOf(ctx, d.Main); err != nil {
+	if o.Setup, o.SetupMounts, err = on.setupOf(ctx, d.Main); err != nil {
 		return o, out, err
 	}
 	var warnings []string
@@ -176,7 +176,7 @@ func (a *Agent) describe(ctx context.Context, vmid uint32, d Desired) (o hold.Or
 	}
 	var allowed []settings.Device
 	for _, key := range d.Main.Series("dev") {
-		device, rule, err := deviceOf(d.Main, key, o.Owner, maps)
+		device, rule, err := on.device(d.Main, key, o.Owner, maps)
 		if err != nil {
 			// A card may have been taken out: the container can do without, and says so.
 			warnings = append(warnings, key+": "+err.Error())
@@ -184,8 +184,8 @@ func (a *Agent) describe(ctx context.Context, vmid uint32, d Desired) (o hold.Or
 		}
 		o.Devices, allowed = append(o.Devices, device), append(allowed, rule)
 	}
-	c := settings.Container{VMID: vmid, Main: d.Main, Dir: filepath.Join(a.Path, id), Devices: allowed, CPUs: a.choose(d.Main), Log: record.Printed(a.Output, vmid)}
-	node, err := a.node(ctx, vmid)
+	c := settings.Container{VMID: vmid, Main: d.Main, Dir: filepath.Join(a.Path, id), Devices: allowed, CPUs: on.cpus(d.Main), Log: record.Printed(a.Output, vmid)}
+	node, err := on.node(ctx, vmid)
 	if err != nil {
 		return o, out, err
 	}
@@ -194,22 +194,29 @@ func (a *Agent) describe(ctx context.Context, vmid uint32, d Desired) (o hold.Or
 	return o, out, err
 }
 
-func checkRoot(s *guest.Section) error {
-	if !s.Has("rootfs") {
-		return errors.New("rootfs: the container has no root volume")
-	}
-	return nil
+// A startHost is everything that describe asks of the node. A rehearsal replaces it.
+type startHost struct {
+	mount  func(context.Context, guest.Volume, []guest.IDMap) (hold.Mount, error)
+	admit  func(context.Context, *nic.NIC) error
+	device func(s *guest.Section, key string, root hold.Owner, maps []guest.IDMap) (hold.Device, settings.Device, error)
+	cpus   func(*guest.Section) string
+	node   func(ctx context.Context, vmid uint32) (settings.Node, error)
+	setup  setup.Node
+}
+
+func (a *Agent) thisHost() startHost {
+	return startHost{mount: a.mount, admit: a.admit, device: deviceOf, cpus: a.choose, node: a.node, setup: setup.ThisNode()}
 }
 
 // setupOf returns what the files of a container's distribution are to say, and the mount points that have such files.
-func (a *Agent) setupOf(ctx context.Context, s *guest.Section) (_ *setup.Settings, mounts []hold.Mount, _ error) {
-	inner, e1 := setup.Read(s, setup.ThisNode())
+func (on startHost) setupOf(ctx context.Context, s *guest.Section) (_ *setup.Settings, mounts []hold.Mount, _ error) {
+	inner, e1 := setup.Read(s, on.setup)
 	maps, e2 := guest.IDMaps(s)
 	if err := errors.Join(e1, e2); err != nil {
 		return nil, nil, err
 	}
 	for _, v := range settings.SetupVolumes(s) {
-		m, err := a.mount(ctx, v, maps)
+		m, err := on.mount(ctx, v, maps)
 		if err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", v.Key, err)
 		}
@@ -219,9 +226,9 @@ func (a *Agent) setupOf(ctx context.Context, s *guest.Section) (_ *setup.Setting
 }
 
 // mounts finds what is behind the root and the mount points of a container.
-func (a *Agent) mounts(ctx context.Context, s *guest.Section, maps []guest.IDMap) (root hold.Mount, points []hold.Mount, err error) {
+func (on startHost) mounts(ctx context.Context, s *guest.Section, maps []guest.IDMap) (root hold.Mount, points []hold.Mount, err error) {
 	for _, v := range guest.InMountOrder(guest.Volumes(layout.LXC, s)) {
-		m, err := a.mount(ctx, v, maps)
+		m, err := on.mount(ctx, v, maps)
 		if err != nil {
 			return root, nil, &settings.KeyError{Key: v.Key, Err: err}
 		}
