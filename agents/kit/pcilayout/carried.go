@@ -14,18 +14,21 @@ const notePrefix = "#qmdump#" + Key + ":"
 // BackupNote returns the line that a backup's configuration gets.
 func BackupNote(name string) string { return notePrefix + name + "\n" }
 
-// OfBackup returns the layout of the VM in a backup with this configuration. isOurs says that etcpve wrote
-// the backup, and not Proxmox VE.
+// OfBackup returns the layout of the VM in a backup with this configuration, or "" if the backup does not
+// tell. isOurs says that the backup is known to be written by etcpve.
 func OfBackup(config string, isOurs bool) string {
 	for line := range strings.Lines(config) {
 		if name, ok := strings.CutPrefix(strings.TrimSpace(line), notePrefix); ok && (name == Proxmox || name == Legacy) {
 			return name
 		}
 	}
-	if isOurs && guest.IdentityIn(config).UID == "" {
+	switch {
+	case guest.IdentityIn(config).UID != "":
+		return Proxmox
+	case isOurs:
 		return Legacy
 	}
-	return Proxmox
+	return ""
 }
 
 // Export puts the layout into the settings of a VM that are sent to another cluster.

@@ -23,7 +23,7 @@ import (
 	"etcpve/cfs/layout"
 )
 
-// Key is the setting, and the others are its values.
+// The setting pci-layout and its values.
 const (
 	Key     = "pci-layout"
 	Proxmox = inventoryfile.ProxmoxLayout
@@ -124,5 +124,5 @@ func UnfitNodes(v *view.View, c *guest.Config) ([]string, error) {
 	return older, err
 }
 
-// Unfit continues a sentence that begins with the name of such a node.
+// Unfit is the reason for each of the UnfitNodes. It follows the name of the node in a message.
 const Unfit = "runs an older release, which cannot build the VM's PCI layout"

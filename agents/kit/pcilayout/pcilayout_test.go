@@ -79,7 +79,7 @@ func TestLayoutOfABackup(t *testing.T) {
 		isOurs bool
 		want   string
 	}{
-		{"", false, "proxmox"}, {"", true, "legacy"}, {uid, true, "proxmox"}, {"#qmdump#pci-layout:other\n", false, "proxmox"},
+		{"", false, ""}, {"", true, "legacy"}, {uid, true, "proxmox"}, {"#qmdump#pci-layout:other\n", false, ""},
 		{"#qmdump#pci-layout:proxmox\n", true, "proxmox"}, {uid + "#qmdump#pci-layout:legacy\n", false, "legacy"},
 	} {
 		if got := pcilayout.OfBackup("machine: q35\n"+c.config, c.isOurs); got != c.want {

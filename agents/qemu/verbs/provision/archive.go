@@ -24,7 +24,7 @@ type archive struct {
 	Devices []*vma.Device
 	Extract func(put func(d *vma.Device, offset int64, data []byte, length int) error) error
 	close   func() error
-	isOurs  bool // etcpve wrote it, and not Proxmox VE
+	isOurs  bool // etcpve is known to have written it
 
 	anywhere map[*vma.Device]io.ReaderAt // the same disks, where they can be read so
 }

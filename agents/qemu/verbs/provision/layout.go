@@ -1,12 +1,14 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"strings"
 
 	"etcpve/agents/kit/pcilayout"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
 )
 
 // withLayoutNote returns the files of a backup with the note of its PCI layout, which only newer backups have.
@@ -24,7 +26,10 @@ func withLayoutNote(configs map[string]string, isOurs bool) map[string]string {
 // restoreLayout gives a restored VM the PCI layout of its backup. One that replaces another VM gets it as a setting,
 // so that the layout changes in the same save as the disks, and comes back with them if the restore is undone.
 func (j Work) restoreLayout(ctx context.Context, backup string, s *guest.Section) error {
-	archived := pcilayout.OfBackup(backup, false)
+	archived, err := j.archivedLayout(ctx, backup)
+	if err != nil {
+		return err
+	}
 	isRelevant := !s.Has(pcilayout.Key) && pcilayout.Matters(s)
 	if isRelevant && archived == pcilayout.Legacy {
 		j.Log.Printf("the VM keeps the legacy PCI layout that it had in the backup")
@@ -39,4 +44,31 @@ func (j Work) restoreLayout(ctx context.Context, backup string, s *guest.Section
 		}
 		return err
 	})
+}
+
+// archivedLayout returns the PCI layout of the VM in a backup. A backup that does not tell is taken for one of
+// Proxmox VE, unless it is restored over its own VM, which then keeps the layout of its record.
+func (j Work) archivedLayout(ctx context.Context, backup string) (name string, err error) {
+	if name = pcilayout.OfBackup(backup, false); name != "" || !j.Replaces() {
+		return cmp.Or(name, pcilayout.Proxmox), nil
+	}
+	replaced, err := j.Load(ctx, j.VMID)
+	if err != nil {
+		return "", err
+	}
+	archived, _ := guest.Parse(layout.QEMU, j.VMID, backup) // checkBackup has seen its problems
+	if machineUUID(archived) != machineUUID(replaced) {
+		return pcilayout.Proxmox, nil
+	}
+	err = j.Patiently(ctx, func() error {
+		name, err = pcilayout.Of(j.Tree, j.VMID, "")
+		return err
+	})
+	return name, err
+}
+
+// machineUUID returns the SMBIOS UUID of a VM, or "".
+func machineUUID(c *guest.Config) string {
+	smbios, _ := c.Main.Values(layout.QEMU, "smbios1") // an invalid UUID is none
+	return strings.ToLower(smbios["uuid"])
 }

@@ -21,7 +21,7 @@ type source struct {
 	configs map[string]string // qemu-server.conf and others
 	disks   map[string]blockserver.Disk
 	close   func() error
-	isOurs  bool // as for an archive
+	isOurs  bool // etcpve is known to have written it
 }
 
 // openSource opens the backup that a task is about, unless it was replaced after the task was authorized.
