@@ -214,7 +214,8 @@ func isNodePort(port int) bool {
 }
 
 func (c *checker) checkPortForwards(n Subnet, taken map[forwardedPort]string) {
-	for i, f := range n.PortForwards {
+	for position, i := range understoodForwards(n.Section) {
+		f := n.PortForwards[position]
 		port := forwardedPort{f.Protocol, f.Port, f.Listen, n.Prefix.Addr().Is4()}
 		switch other, isTaken := taken[port]; {
 		case (f.Guest != 0) == f.Address.IsValid():

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/property"
 )
 
@@ -253,7 +254,8 @@ func subnetOf(s Section) Subnet {
 	for _, value := range s.Values["dhcp-range"] {
 		n.DHCPRanges = append(n.DHCPRanges, Range{address(option(value, "start-address")), address(option(value, "end-address"))})
 	}
-	for _, value := range s.Values["port-forward"] {
+	for _, i := range understoodForwards(s) {
+		value := s.Values["port-forward"][i]
 		port := number(option(value, "port"))
 		n.PortForwards = append(n.PortForwards, PortForward{
 			Protocol: cmp.Or(option(value, "proto"), "tcp"), Listen: address(option(value, "listen")),
@@ -262,6 +264,17 @@ func subnetOf(s Section) Subnet {
 		})
 	}
 	return n
+}
+
+// understoodForwards returns the indexes of a subnet's lines port-forward that have no unknown part or value.
+// The others open no port, because what is unknown may limit them.
+func understoodForwards(s Section) (indexes []int) {
+	for i, value := range s.Values["port-forward"] {
+		if definitions.Subnets.Base["port-forward"].Unknowns(value) == nil {
+			indexes = append(indexes, i)
+		}
+	}
+	return indexes
 }
 
 func controllerOf(s Section) Controller {

@@ -62,3 +62,15 @@ func TestAddressesOfAGuest(t *testing.T) {
 		}
 	}
 }
+
+func TestAPortForwardWithAnUnknownPartOrValueOpensNoPort(t *testing.T) {
+	const subnets = "subnet: z1-10.0.0.0-24\n\tvnet v1\n\tdhcp-range start-address=10.0.0.10,end-address=10.0.0.99,future=1\n" +
+		"\tport-forward port=80,guest=100,future=1\n\tport-forward port=81,guest=100,proto=future\n\tport-forward port=22,guest=100\n"
+	saved, _ := sdn.Saved(tree{sdn.SubnetsFile: subnets})
+	if s := saved.Subnets[0]; len(s.PortForwards) != 1 || s.PortForwards[0].Port != 22 || !s.DHCPRanges[0].End.IsValid() {
+		t.Errorf("got the forwards %v and the ranges %v, want port 22 and one range", s.PortForwards, s.DHCPRanges)
+	}
+	if problems := sdn.CheckFile(sdn.SubnetsFile, subnets, "", false); len(problems) != 1 || problems[0].Line != 6 {
+		t.Errorf("got %v, want the problem of port 22 on line 6", problems)
+	}
+}
