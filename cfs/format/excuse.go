@@ -39,32 +39,46 @@ func StockOf(path, content string) schema.Stock {
 	return schema.StockOf(refused)
 }
 
-// StockIn is StockOf for a file of a tree. A new guest may be a copy of any other, or return from
-// the trash, so it may have what those have. A file that cannot be read excuses nothing.
+// StockIn is StockOf for a file of a tree. The files of a new guest may be copies of any other's, or
+// return from the trash, so they may have what those have. A file that cannot be read excuses nothing.
 func StockIn(t ListedTree, path string) schema.Stock {
 	content, _ := t.Text(path)
 	stock := StockOf(path, content)
-	g, isGuest := layout.GuestOf(path)
-	if !isGuest || content != "" {
+	if content != "" {
 		return stock
 	}
-	for _, other := range slices.Concat(configsBelow(t, "nodes", "/"+g.Kind.Dir()), configsBelow(t, layout.TrashDir, "")) {
+	for _, other := range possibleOriginals(t, path) {
 		content, _ := t.Text(other)
-		stock.Merge(guest.StockOf(g.Kind, content))
+		stock.Merge(StockOf(path, content))
 	}
 	return stock
 }
 
-// configsBelow returns the paths that match top/*suffix/*.conf.
-func configsBelow(t ListedTree, top, suffix string) (paths []string) {
+// possibleOriginals returns the files of which a guest's new configuration or firewall may be a copy.
+func possibleOriginals(t ListedTree, path string) []string {
+	if g, isGuest := layout.GuestOf(path); isGuest {
+		return slices.Concat(filesBelow(t, "nodes", "/"+g.Kind.Dir(), ".conf"), filesBelow(t, layout.TrashDir, "", ".conf"))
+	}
+	if _, isFirewall := layout.FirewallOf(path); isFirewall {
+		return slices.Concat(filesIn(t, "firewall", ".fw"), filesBelow(t, layout.TrashDir, "", ".fw"))
+	}
+	return nil
+}
+
+// filesBelow returns the paths that match top/*subdir/*ending.
+func filesBelow(t ListedTree, top, subdir, ending string) (paths []string) {
 	dirs, _ := t.List(top)
 	for _, dir := range dirs {
-		dir = top + "/" + dir + suffix
-		names, _ := t.List(dir)
-		for _, name := range names {
-			if strings.HasSuffix(name, ".conf") {
-				paths = append(paths, dir+"/"+name)
-			}
+		paths = append(paths, filesIn(t, top+"/"+dir+subdir, ending)...)
+	}
+	return paths
+}
+
+func filesIn(t ListedTree, dir, ending string) (paths []string) {
+	names, _ := t.List(dir)
+	for _, name := range names {
+		if strings.HasSuffix(name, ending) {
+			paths = append(paths, dir+"/"+name)
 		}
 	}
 	return paths

@@ -18,17 +18,22 @@ func TestASaveKeepsUnknownPartsAndValuesButAddsNone(t *testing.T) {
 		storage = "dir: a1\n\tpath /a\n\tcontent images,future\n\tprune-backups keep-future=3\n\n"
 		acl     = "future:x:\nacl:1:/:root@pam:Administrator:until=1:\n"
 		matcher = "matcher: m1\n\texpression {\"future\":1}\n\n"
+		rules   = "[OPTIONS]\nfuture: 1\n[RULES]\nIN Future(ACCEPT)\n"
 		zone    = "simple: z1\n\tdhcp future\n\n"
 	)
 	tree := view.New(fstest.MapFS{
-		vm:                  {Data: []byte(nic + "ostype: win12\nscsi0: local:100/a.raw,future=1\n\n[special:future]\nx: 1\n")},
-		other:               {Data: []byte("memory: 64\n")},
-		".trash/103/a.conf": {Data: []byte("vga: future\n")},
-		"storage.cfg":       {Data: []byte(storage)},
-		"datacenter.cfg":    {Data: []byte("next-id: future=1\nconsole: future\n")},
-		"user.cfg":          {Data: []byte(acl)},
-		"notifications.cfg": {Data: []byte(matcher)},
-		"sdn/zones.cfg":     {Data: []byte(zone)},
+		vm:                    {Data: []byte(nic + "ostype: win12\nscsi0: local:100/a.raw,future=1\n\n[special:future]\nx: 1\n")},
+		other:                 {Data: []byte("memory: 64\n")},
+		".trash/103/a.conf":   {Data: []byte("vga: future\n")},
+		"storage.cfg":         {Data: []byte(storage)},
+		"datacenter.cfg":      {Data: []byte("next-id: future=1\nconsole: future\n")},
+		"user.cfg":            {Data: []byte(acl)},
+		"notifications.cfg":   {Data: []byte(matcher)},
+		"firewall/cluster.fw": {Data: []byte(rules)},
+		"firewall/100.fw":     {Data: []byte(rules)},
+		"firewall/101.fw":     {Data: []byte("[RULES]\n")},
+		"nodes/n1/config":     {Data: []byte("acme: account=a1,future=1\nnetwork-confirm: future\n")},
+		"sdn/zones.cfg":       {Data: []byte(zone)},
 	})
 	for _, c := range []struct{ name, path, content, refusal string }{
 		{"another order", vm, "ostype: win12\nmemory: 32\n" + nic + "\n[special:future]\n", ""},
@@ -55,6 +60,11 @@ func TestASaveKeepsUnknownPartsAndValuesButAddsNone(t *testing.T) {
 		{"a mistyped user", "user.cfg", acl + "usr:joe@pve:1:0:\n", ":3:1: usr: "},
 		{"another matcher", "notifications.cfg", matcher + "matcher: m2\n\tmode any\n", ""},
 		{"another zone", "sdn/zones.cfg", zone + "simple: z2\n", ""},
+		{"another firewall rule", "firewall/cluster.fw", rules + "IN SSH(ACCEPT)\n", ""},
+		{"a mistyped firewall rule", "firewall/cluster.fw", rules + "IN Future(DROP)\n", ":5:"},
+		{"the firewall of a clone", "firewall/102.fw", rules, ""},
+		{"the firewall of another guest", "firewall/101.fw", "[RULES]\nIN Future(ACCEPT)\n", ":2:"},
+		{"another setting of a node", "nodes/n1/config", "network-confirm: future\nacme: account=a2,future=1\nballooning-target: 50\n", ""},
 		{"a rule between values", "sdn/zones.cfg", zone + "vlan: z2\n\tbridge z/2\n", "bridge"},
 	} {
 		refused, _ := format.CheckSave(tree, c.path, []byte(c.content))

@@ -178,6 +178,16 @@ func newCorosyncReader(path string) reader { return &whole{file: path, check: ch
 // rules is the firewall's reader, which returns a document.
 type rules struct{ *firewall.Reader }
 
+// Line takes the next line. One that is invalid may be from a later release, so a file that has it may keep it.
+func (r *rules) Line(l text.Line) {
+	known := len(r.Problems())
+	r.Reader.Line(l)
+	added := r.Problems()[known:]
+	for i, e := range added {
+		added[i].Unknown = text.Unknown{Name: strings.TrimSpace(l.Text) + ": " + e.Message, Warning: e.Message + "; the line is skipped"}
+	}
+}
+
 // End returns the document's problems.
 func (r *rules) End() (refused, warnings []text.Error) {
 	d := r.Document()
