@@ -34,7 +34,7 @@ type State struct {
 
 	HasBackup, IsHalted bool // somebody has that hold
 
-	HasLegacyLayout bool // and that makes a difference
+	HasLegacyLayout bool // only if that gives it other PCI addresses
 
 	Request  power.Request
 	Orphan   bool     // Record has a process that the record on disk lacks

@@ -56,7 +56,7 @@ func (a Accounts) Arrive(ctx context.Context, r access.RealmConfig, id string, c
 		if claim == "" || r.Unknown != "" || !user.FitsInList(id) {
 			return nil
 		}
-		if claims[claim] == nil { // it says nothing: Entra ID leaves it out for a user with more than 200 groups
+		if claims[claim] == nil { // keep the memberships: Entra ID omits the claim for a user with more than 200 groups
 			return nil
 		}
 		groups, ok := claims[claim].([]any)

@@ -99,7 +99,7 @@ func (d domain) changeToken(do func(context.Context, access.Caller, accounts.Set
 		if secret != "" {
 			shown := r
 			r = method.Record{"full-tokenid": id.String(), "info": shown, "value": secret}
-			if c.Bool("regenerate") { // this answer has them at the top too
+			if c.Bool("regenerate") { // Proxmox VE's answer also has the token's settings at the top level
 				maps.Copy(r, shown)
 			}
 			_ = d.logChange(c, nil, "generated a secret for token '%s'", id)

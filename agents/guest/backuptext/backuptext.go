@@ -130,7 +130,7 @@ func (r Restore) reviewUnknowns(f *Files, config string) string {
 	for _, p := range problems {
 		n, key := p.Place.Line, p.Place.Key
 		isRestored := (snapshots < 0 || n <= snapshots) && r.Options[key] == ""
-		if !isRestored || !p.Kept || p.Unknown { // any save may add what is p.Unknown
+		if !isRestored || !p.Kept || p.Unknown { // unknown keys and parts of meta are allowed in any save
 			continue
 		}
 		at := fmt.Sprintf("line %d of the backup's configuration: %s: ", n, key)

@@ -138,7 +138,7 @@ func Plan(g Goal, s Status) Decision {
 	if g.Source != "" { // the disks and NICs that the file lacks must not be unplugged
 		p.Steady, p.Pending = false, append(p.Pending, reconcile.Pending{Key: g.Source, Reason: "the guest's operating system is still being installed"})
 	}
-	if g.Unusable != nil { // nor must defaults replace the profile's values, or unknown ones
+	if g.Unusable != nil { // a start would use defaults instead of the profile's values or the unknown ones
 		p.Steady, p.Pending = false, append(p.Pending, reconcile.Pending{Key: edit.NextStart, Reason: g.Unusable.Error()})
 	}
 	return p.Decision

@@ -69,7 +69,7 @@ func Present(tree string, vmid uint32) (Guest, error) {
 	return Guest{Exists: true, Series: ofRecord(r), Unbootable: r.Backups.Unbootable}, err
 }
 
-// Owner returns the VMID of the existing guest that has a series, or 0. It looks at the guest likely first.
+// Owner returns the VMID of the existing guest that has a series, or 0. The VMID likely is checked first.
 func Owner(tree, series string, likely uint32) (uint32, error) {
 	if series == "" {
 		return 0, nil

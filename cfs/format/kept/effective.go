@@ -21,7 +21,7 @@ type Effective struct {
 	Limit *user.Config
 
 	// LimitPools are the deleted pools of guests and storages, and those in which a guest's place is held back, by ACL path.
-	// Those of networks are here by the member.
+	// The key of a network is its name in the pool, such as vnet/office/lan.
 	LimitPools map[string][]string
 }
 

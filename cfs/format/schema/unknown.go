@@ -12,7 +12,7 @@ import (
 // was taken over, restored or received may have it from a newer release, so readers keep it:
 //
 //   - An unknown part of a property string has no effect, and the known parts work.
-//   - An unknown value stops what depends on it: the start of a guest, or a section.
+//   - An unknown value stops what depends on it: the start of a guest, or a section; see section.Definition.StopsAt.
 //   - A save that adds either is refused; see Stock.
 type Unknown struct {
 	Text         string // as written: "future=1", "cache=future", or the whole value

@@ -179,7 +179,7 @@ func (k Keys) defaultKey() string {
 // Print writes values in canonical order: the default key's value first and
 // bare, then required keys, then optional ones, each group by name. Sizes are
 // shortened to the largest unit that keeps them exact. Keys in skip are left
-// out. What Read has not understood comes last.
+// out. The parts that Read has kept in Unread come last.
 func (k Keys) Print(values Values, skip ...string) string {
 	var out property.String
 	done := map[string]bool{Unread: true}

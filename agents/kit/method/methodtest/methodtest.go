@@ -158,9 +158,9 @@ func isOn(value any) bool { return schema.IsTrue(fmt.Sprint(value), false) }
 // Narrowed is the reason for a key of a file that accepts more than in Proxmox VE 9.3.
 const Narrowed = "Proxmox VE has narrowed it, while files that were valid stay valid here"
 
-// Check fails for each difference that is not among the known ones, which come with
-// their reason, and for each known one that is none any more. A difference is named by
-// the words that it begins with. What is listed as lacking is left to CheckComplete.
+// Check compares methods with the API of Proxmox VE. Known maps the first words of each expected
+// difference to its reason. The test fails for any other difference, and for an expected one that has
+// gone. The methods and parameters that our API is known to lack are checked by CheckComplete instead.
 func Check(t *testing.T, methods []method.Method, known map[string]string) {
 	t.Helper()
 	lacks := lackingDifferences()

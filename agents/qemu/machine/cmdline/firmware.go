@@ -26,7 +26,11 @@ func (b *builder) build(o Options) (firmware.Build, error) {
 		ARM: b.machine.ARM, Q35: b.machine.Q35, Large: large, Keys: o.Bool("pre-enrolled-keys", false), Confidential: c.Kind(),
 	})
 	if err != nil {
-		return build, &KeyError{Key: map[bool]string{true: "intel-tdx", false: "amd-sev"}[c.Kind() == "tdx"], Err: err}
+		key := "amd-sev"
+		if c.Kind() == "tdx" {
+			key = "intel-tdx"
+		}
+		return build, &KeyError{Key: key, Err: err}
 	}
 	return build, nil
 }

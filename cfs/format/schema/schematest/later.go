@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// The schemas of files and commands were recorded before Proxmox VE 9.2. What it has added since is
-// listed here, and compared with the API of 9.3 by package methodtest.
+// The schemas of files and commands were recorded before Proxmox VE 9.2. The keys that 9.2 and 9.3 have
+// added are listed here. Package methodtest compares them with the API of 9.3.
 var (
 	laterKeys = strings.Fields(`allow-identity-mismatch allow-new-uid auto-rebalance meta resource-type rtime
 		skip-config-check skip-freeze-fs sync-time-on-resume token-policy uid`)
