@@ -72,7 +72,7 @@ type RealmConfig struct {
 	Default           bool
 	Values            map[string]string // all settings, as they are written
 	Err               error             // why nobody can log in, if it is defined wrongly
-	Unknown           string            // names an unknown part, with which the realm adds and deletes no users and memberships
+	Unknown           string            // names an unknown part or value, with which the realm adds and deletes no users and memberships
 	IsInherited       bool              // it keeps the old defaults of inherited.UnverifiedRealm
 }
 

@@ -79,3 +79,15 @@ func TestNamesThatDifferOnlyInCaseNeverLogIn(t *testing.T) {
 		}
 	}
 }
+
+func TestAnUnknownValueStopsLoginsOnlyIfItMayProtectThem(t *testing.T) {
+	for line, mayLogIn := range map[string]bool{"sslversion future": true, "sync-defaults-options scope=future": true, "tfa type=future": false, "mode future": false} {
+		a := newTree(t, map[string]string{
+			"domains.cfg": "ldap: corp\n\tbase_dn x\n\tserver1 y\n\tuser_attr uid\n\t" + line + "\n",
+			"user.cfg":    "user:ann@corp:1:0:\n",
+		})
+		if _, _, err := a.CheckPassword(t.Context(), Realms{"ldap": plain{}}, "ann@corp", "ann"); (err == nil) != mayLogIn {
+			t.Errorf("%s: got %v, want a login: %t", line, err, mayLogIn)
+		}
+	}
+}

@@ -5,10 +5,7 @@ import (
 	"etcpve/cfs/format/view"
 )
 
-// keepAll is the retention of a job or storage with a bad key, which may have been meant to keep more backups.
-const keepAll = "keep-all=1"
-
-// BadKeys returns a key that is unknown or has an invalid value, or else an unknown part, for each section of a file that has one, by its ID.
+// BadKeys names one unknown key, part or value of each section that has any, by the ID of the section.
 func BadKeys(tree, file string, d *section.Definition) (map[string]string, error) {
 	text, err := view.Dir(tree).Text(file)
 	keys := map[string]string{}

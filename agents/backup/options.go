@@ -17,6 +17,7 @@ import (
 	"etcpve/agents/backup/jobs"
 	"etcpve/agents/backup/trial"
 	"etcpve/agents/guest/job"
+	schedule "etcpve/agents/kit/jobs"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/definitions"
@@ -162,7 +163,7 @@ func (b Backups) applyStorageSettings(o *options, log *task.Log) error {
 		}
 		if key := bad[o.storage]; key != "" {
 			log.Warnf("no backups are pruned: the key '%s' of storage '%s' is unknown or has an invalid value", key, o.storage)
-			rule = keepAll
+			rule = schedule.KeepAll
 		}
 	}
 	all, err := jobs.Choose(o.asked, rule, o.defaults)
@@ -293,7 +294,7 @@ func Defaults(path string) (values map[string]string, passed []error, err error)
 		if _, takes := definitions.Jobs.Types["vzdump"].Options[s.Key]; takes {
 			rule := definitions.Jobs.Base[s.Key]
 			for _, u := range rule.Unknowns(s.Value) {
-				hasUnknown = hasUnknown || s.Key == "prune-backups"
+				hasUnknown = hasUnknown || s.Key == "prune-backups" || s.Key == "remove"
 				if u.IsPart {
 					passed = append(passed, fmt.Errorf("%s: line %d: %s: %s has no effect", path, s.Line, s.Key, u))
 				}
@@ -314,6 +315,7 @@ func Defaults(path string) (values map[string]string, passed []error, err error)
 	}
 	if hasUnknown {
 		delete(values, "prune-backups")
+		passed = append(passed, fmt.Errorf("%s: prune-backups has no effect while the retention settings have an unknown part or value", path))
 	}
 	return values, passed, err
 }

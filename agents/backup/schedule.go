@@ -26,6 +26,7 @@ import (
 // Jobs describes the backup jobs of jobs.cfg and vzdump.cron to the scheduler.
 func (b Backups) Jobs() jobs.Kind {
 	return jobs.Kind{
+		Prunes:   "backups",
 		Request:  b.jobRequest,
 		Problems: b.jobProblems,
 		Remarks: func(all []jobs.Job) ([]reconcile.Line, error) {
@@ -77,7 +78,7 @@ func (b Backups) jobRequest(j jobs.Job) (*task.Request, error) {
 		return nil, nil
 	}
 	if j.BadKey != "" {
-		job["prune-backups"] = keepAll
+		job["prune-backups"] = jobs.KeepAll
 	}
 	cluster, err := Look(b.Tree)
 	var vmids []uint32
@@ -171,9 +172,6 @@ func (b Backups) checkStorage(id, content string, hasScript bool) error {
 // jobWarnings says where jobs do something else than their sections suggest.
 func jobWarnings(all []jobs.Job) (lines []reconcile.Line) {
 	for _, j := range all {
-		if j.BadKey != "" && !j.Stopped && j.Enabled() {
-			lines = append(lines, reconcile.Line{Key: "warning", Value: fmt.Sprintf("job %s makes backups, but prunes none: %s", j.ID, j.BadKey)})
-		}
 		if j.Get("pool") != "" && j.Get("exclude") != "" {
 			lines = append(lines, reconcile.Line{Key: "warning", Value: fmt.Sprintf("job %s backs up its whole pool: exclude has no effect together with pool", j.ID)})
 		}

@@ -15,9 +15,6 @@ func matches(m section.Parsed, e notification.Event) (bool, error) {
 	if slices.Contains(m.Values["disable"], "1") {
 		return false, nil
 	}
-	if m.Stopped {
-		return false, fmt.Errorf("matcher '%s': %s", m.ID, m.Unknown)
-	}
 	x, err := matcher.Of(m.Values)
 	if err != nil {
 		return false, fmt.Errorf("matcher '%s': %w", m.ID, err)

@@ -46,7 +46,6 @@ type target struct {
 	kind, id string
 	values   map[string][]string
 	secrets  map[string][]string
-	stopped  bool // by an unknown value
 }
 
 func (t target) get(key string) string {
@@ -58,7 +57,7 @@ func (t target) get(key string) string {
 	return ""
 }
 
-func (t target) off() bool { return t.get("disable") == "1" || t.stopped }
+func (t target) off() bool { return t.get("disable") == "1" }
 
 func read(tree, name string, of *section.Definition) ([]section.Parsed, error) {
 	text, err := treefile.ReadFile(filepath.Join(tree, name))
@@ -95,7 +94,7 @@ func (s Service) config() (targets []target, matchers []section.Parsed, err erro
 			matchers = append(matchers, p)
 			continue
 		}
-		t := target{kind: p.Type, id: p.ID, values: p.Values, stopped: p.Stopped}
+		t := target{kind: p.Type, id: p.ID, values: p.Values}
 		for _, h := range hidden {
 			if h.ID == p.ID && h.Type == p.Type {
 				t.secrets = h.Values

@@ -14,7 +14,6 @@ import (
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/prepare/firmware"
 	"etcpve/agents/qemu/prepare/hardware"
-	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout/treefile"
 )
@@ -109,7 +108,7 @@ func (a *Agent) cpuModels() (map[string]cmdline.Options, error) {
 	}
 	models := map[string]cmdline.Options{}
 	for _, s := range section.ParseDocument(string(content), "").Sections {
-		if s.Type != "cpu-model" || definitions.CPUModels.WhyStopped(s) != nil {
+		if s.Type != "cpu-model" {
 			continue
 		}
 		model := cmdline.Options{}

@@ -64,8 +64,6 @@ func (c Catalog) Find(id string) (*Config, Plugin, error) {
 	s := all[i]
 	s.Devices = c.devices
 	switch p := c.Plugins[s.Type]; {
-	case s.Stopped:
-		return nil, nil, fmt.Errorf("storage '%s' cannot be used: %s", id, s.Unknown)
 	case !s.Enabled():
 		return nil, nil, fmt.Errorf("storage '%s' is disabled", id)
 	case !s.OnNode(c.Node):

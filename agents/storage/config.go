@@ -32,9 +32,8 @@ type Config struct {
 	Values   map[string]string
 	Devices  bool // volumes are asked for as devices of the node
 
-	// As in section.Parsed. They are not in the node's record of active storages.
+	// Unknown names a line with an unknown part or value. It is not in the node's record of active storages.
 	Unknown string `json:"-"`
-	Stopped bool   `json:"-"`
 }
 
 // Local is the storage "local" where storage.cfg does not name it.
@@ -45,11 +44,22 @@ func Local() section.Parsed {
 }
 
 func configOf(s section.Parsed) *Config {
-	c := &Config{ID: s.ID, Type: s.Type, Values: map[string]string{}, Unknown: s.Unknown, Stopped: s.Stopped}
+	c := &Config{ID: s.ID, Type: s.Type, Values: map[string]string{}, Unknown: s.Unknown}
 	for key, values := range s.Values {
 		c.Values[key] = strings.Join(values, ",")
 	}
+	if written, isSkipped := s.Skipped["content"]; isSkipped {
+		c.Values["content"] = strings.Join(contentDespiteUnknown(s.Type, written), ",")
+	}
 	return c
+}
+
+// contentDespiteUnknown returns the content of a storage whose list has a word that its type does not
+// know: the other words, and the type's default, for which the unknown one may stand.
+func contentDespiteUnknown(storageType, written string) contenttype.List {
+	supported := definitions.Storage.Types[storageType].Words["content"]
+	known := slices.DeleteFunc(contenttype.Parse(written), func(word string) bool { return !slices.Contains(supported, word) })
+	return slices.Compact(slices.Sorted(slices.Values(append(known, contenttype.Default(storageType)...))))
 }
 
 // ParseConfigs reads storage.cfg. Sections that lack a required key or have an unsafe value
@@ -92,10 +102,10 @@ func (c *Config) Bool(key string) bool {
 }
 
 // Enabled reports whether the storage may be used at all.
-func (c *Config) Enabled() bool { return !c.Bool("disable") && !c.Stopped }
+func (c *Config) Enabled() bool { return !c.Bool("disable") }
 
-// Retention returns the setting prune-backups. A storage with an unknown part keeps all backups,
-// because that part may have been meant to keep more.
+// Retention returns the setting prune-backups. A storage with an unknown part or value keeps all
+// backups, because that may have been meant to keep more.
 func (c *Config) Retention() string {
 	if c.Unknown != "" {
 		return "keep-all=1"

@@ -62,7 +62,7 @@ type Node struct {
 
 // Jobs returns the kind of job. Each node that has the storage runs it.
 func (n Node) Jobs() jobs.Kind {
-	return jobs.Kind{Deletes: true, Request: func(j jobs.Job) (*task.Request, error) {
+	return jobs.Kind{Prunes: "backups", Request: func(j jobs.Job) (*task.Request, error) {
 		all, err := n.Configs()
 		if err != nil {
 			return nil, err
@@ -72,7 +72,7 @@ func (n Node) Jobs() jobs.Kind {
 				return nil, nil
 			}
 		}
-		return new(Request(j.Get("storage"), j.Get(keyKeep))), nil
+		return new(Request(j.Get("storage"), j.Retention(keyKeep))), nil
 	}}
 }
 

@@ -36,13 +36,13 @@ type Node struct {
 
 // Jobs returns the kind of job.
 func (n Node) Jobs() jobs.Kind {
-	return jobs.Kind{Request: func(j jobs.Job) (*task.Request, error) {
+	return jobs.Kind{Prunes: "snapshots", Request: func(j jobs.Job) (*task.Request, error) {
 		guests, err := n.guests(j.Get("vmid"))
 		if err != nil || len(guests) == 0 {
 			return nil, err
 		}
 		r := &task.Request{Type: TaskType, ID: j.ID, Params: map[string]string{"vmid": j.Get("vmid")}}
-		if keep := j.Get("prune-snapshots"); keep != "" {
+		if keep := j.Retention("prune-snapshots"); keep != "" {
 			r.Params["prune-snapshots"] = keep
 		}
 		return r, nil

@@ -15,6 +15,7 @@ import (
 
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/guestkit"
+	"etcpve/agents/kit/jobs"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
@@ -88,5 +89,17 @@ func TestAJobDeletesOnlyItsOwnSnapshots(t *testing.T) {
 		if got := Expired(c, "own", keep, time.UTC); err != nil || !slices.Equal(got, want) {
 			t.Errorf("%q: got %v, %v; want %v", rule, got, err, want)
 		}
+	}
+}
+
+func TestAJobWithABadKeyPrunesNoSnapshots(t *testing.T) {
+	n := Node{Tree: t.TempDir(), Name: "n1"}
+	dir := filepath.Join(n.Tree, "nodes/n1/qemu-server")
+	if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, "100.conf"), []byte("memory: 16\n"), 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	r, err := n.Jobs().Request(jobs.Job{Values: map[string][]string{"vmid": {"100"}, "prune-snapshots": {"keep-last=1"}}, BadKey: "keep-future=3"})
+	if err != nil || r.Params["prune-snapshots"] != "keep-all=1" {
+		t.Errorf("got %v, %v; want a task that keeps all snapshots", r, err)
 	}
 }

@@ -58,6 +58,17 @@ func (j Job) Get(key string) string {
 	return ""
 }
 
+// KeepAll is the retention of a job or storage with a bad key, which may have been meant to keep more.
+const KeepAll = "keep-all=1"
+
+// Retention returns the setting of a key such as prune-backups, or KeepAll for a job with a BadKey.
+func (j Job) Retention(key string) string {
+	if j.BadKey != "" {
+		return KeepAll
+	}
+	return j.Get(key)
+}
+
 // Enabled reports whether a job is to be done at all.
 func (j Job) Enabled() bool { return schema.IsTrue(j.Get("enabled"), true) }
 
@@ -74,6 +85,9 @@ type Kind struct {
 
 	// Deletes says that a misspelt key could make a job delete more than was meant. Such a job does not run.
 	Deletes bool
+
+	// Prunes names what a job makes and then prunes by its Retention, such as "backups". It may be "".
+	Prunes string
 
 	// Remarks are what is to be said of all jobs of the type. It may be nil.
 	Remarks func([]Job) ([]reconcile.Line, error)
@@ -196,6 +210,9 @@ func (a *Agent) Desired(v *view.View, _ string) (Wanted, error) {
 			if i := slices.IndexFunc(c.Rejected, func(r section.Rejection) bool { return r.Section == s.ID }); i >= 0 && !s.Stopped {
 				j.BadKey = fmt.Sprintf("%s: the key '%s' is unknown or has an invalid value", c.Rejected[i].Context, c.Rejected[i].Key)
 			}
+			if made := a.Kinds[s.Type].Prunes; made != "" && j.BadKey != "" && j.Enabled() {
+				w.Warnings = append(w.Warnings, fmt.Sprintf("job %s makes %s, but prunes none: %s", j.ID, made, j.BadKey))
+			}
 			w.Jobs = append(w.Jobs, j)
 		}
 	}
@@ -272,8 +289,11 @@ func (a *Agent) Plan(w Wanted, s Seen) (plan []Action) {
 	return plan
 }
 
-// isHeldBack reports whether a job does not run because of a misspelt key.
-func (a *Agent) isHeldBack(j Job) bool { return j.Stopped || j.BadKey != "" && a.Kinds[j.Type].Deletes }
+// isHeldBack reports whether a job does not run because of its BadKey.
+func (a *Agent) isHeldBack(j Job) bool {
+	mayDeleteMore := j.BadKey != "" && a.Kinds[j.Type].Deletes
+	return j.Stopped || mayDeleteMore
+}
 
 // next is when a job is due. What was missed while the agent did not run counts only for
 // jobs that ask for it.

@@ -234,3 +234,25 @@ func TestAJobThatDeletesDoesNotRunWithAMisspeltKey(t *testing.T) {
 		t.Errorf("got the errors %q, want one that names the key", got)
 	}
 }
+
+func TestAJobWithAnUnknownValueRunsUnlessItOnlyDeletesOrGrants(t *testing.T) {
+	const hourly = "\tschedule *:00\n"
+	s := newScene(t, "vzdump: b1\n"+hourly+"\tmode future\n\tprune-backups keep-last=1\n\n"+
+		"snapshot: s1\n"+hourly+"\tvmid 100\n\tprune-snapshots keep-last=1,keep-future=3\n\n"+
+		"prune: p1\n"+hourly+"\tstorage nas\n\trepeat-missed future\n\n"+
+		"realm-sync: r1\n"+hourly+"\trealm corp\n\tscope both\n\tremove-vanished future\n")
+	var retentions []string
+	for _, name := range []string{"vzdump", "snapshot", "prune", "realm-sync"} {
+		s.Kinds[name] = Kind{Request: func(j Job) (*task.Request, error) {
+			retentions = append(retentions, j.Retention("prune-backups"), j.Retention("prune-snapshots"))
+			return nil, nil
+		}}
+	}
+	s.pass("12:01")
+	if got, want := s.pass("13:00"), "run vzdump job b1; run snapshot job s1"; got != want {
+		t.Errorf("got the plan %q, want %q", got, want)
+	}
+	if got := strings.Join(retentions, " "); strings.Count(got, KeepAll) != 4 {
+		t.Errorf("got the retentions %q, want only %s", got, KeepAll)
+	}
+}

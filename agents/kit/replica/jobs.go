@@ -51,6 +51,18 @@ func ReadJobs(v *view.View) (Jobs, error) { return view.Parsed(v, File, parseJob
 // defaultVerifyDays is the verify-days of a job without mode sync.
 const defaultVerifyDays = 7
 
+// mostStates is the highest value of keep. It stands in for an unknown one, so that no state is pruned too early.
+const mostStates = 100
+
+// removalOf returns a job's remove_job. A section with an unknown part or value leaves its copy behind.
+func removalOf(s section.Parsed) string {
+	removal := strings.Join(s.Values["remove_job"], "")
+	if removal != "" && s.Unknown != "" {
+		return "local"
+	}
+	return removal
+}
+
 func parseJobs(text string) (jobs Jobs) {
 	c := section.Parse(definitions.Replication, File, text, true)
 	slices.SortFunc(c.Sections, func(a, b section.Parsed) int { return a.Order - b.Order })
@@ -62,8 +74,11 @@ func parseJobs(text string) (jobs Jobs) {
 		vmid, ok := layout.ParseVMID(guest)
 		minutes, _ := strconv.ParseInt(get("max-age"), 10, 64) // the definition has checked it
 		keep, _ := strconv.Atoi(get("keep"))
+		if s.Skipped["keep"] != "" {
+			keep = mostStates
+		}
 		j := Job{ID: s.ID, Keep: keep, VMID: vmid, Source: get("source"), Target: get("target"), Schedule: get("schedule"), Rate: get("rate"),
-			Storage: get("target-storage"), MaxAge: minutes * 60, Sync: get("mode") == "sync", Disabled: schema.IsTrue(get("disable"), false), Remove: get("remove_job")}
+			Storage: get("target-storage"), MaxAge: minutes * 60, Sync: get("mode") == "sync", Disabled: schema.IsTrue(get("disable"), false), Remove: removalOf(s)}
 		j.NoFreeze = schema.IsTrue(get("skip-freeze-fs"), false)
 		days, err := strconv.ParseInt(get("verify-days"), 10, 64)
 		if err != nil && !j.Sync { // a comparison suspends the mirror

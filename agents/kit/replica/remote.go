@@ -95,7 +95,7 @@ func parseRemoteJobs(text string) RemoteJobs {
 		days, _ := strconv.ParseInt(cmp.Or(get("verify-days"), strconv.Itoa(defaultVerifyDays)), 10, 64)
 		jobs.ByVMID[vmid] = RemoteJob{
 			Job: Job{ID: RemoteJobID(vmid), VMID: vmid, Target: Remote, Schedule: get("schedule"), Rate: get("rate"), Verify: days * 24 * 60 * 60,
-				Disabled: schema.IsTrue(get("disable"), false), Remove: get("remove_job")},
+				Disabled: schema.IsTrue(get("disable"), false), Remove: removalOf(s)},
 			Cluster: get("remote"), TargetVMID: target, Storages: get("target-storage"), Bridges: get("target-bridge"),
 			StartWait: time.Duration(wait) * time.Second, WaitsForever: get("unreachable") == "wait",
 		}

@@ -36,3 +36,13 @@ func TestAnInvalidJobDoesNotLetItsGuestStart(t *testing.T) {
 		}
 	}
 }
+
+func TestAJobWithAnUnknownValueReplicatesAndDeletesNothing(t *testing.T) {
+	local := parseJobs("local: 100-0\n\ttarget n2\n\tkeep future\n\nlocal: 101-0\n\ttarget n2\n\tmode future\n\tremove_job full\n")
+	if len(local.All) != 2 || local.All[0].Keep != mostStates || local.All[1].Remove != "local" {
+		t.Errorf("got %+v, want a job that keeps its states, and one that leaves its copy", local)
+	}
+	if remote := parseRemoteJobs("guest: 100\n\tremote dr\n\trate future\n"); remote.ByVMID[100].Cluster != "dr" {
+		t.Errorf("got %+v, want the job", remote)
+	}
+}

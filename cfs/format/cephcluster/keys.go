@@ -41,10 +41,10 @@ const (
 
 // Definition has the section types and their keys.
 var Definition = &section.Definition{
-	NeverStops: true,
-	ID:         schema.Matching(`[^:/\s\-][^:/\s]*`).Long(200),
-	IDsByType:  true,
-	Isolated:   true,
+	StopsAt:   section.NoKey,
+	ID:        schema.Matching(`[^:/\s\-][^:/\s]*`).Long(200),
+	IDsByType: true,
+	Isolated:  true,
 	Types: map[string]*section.Type{
 		TypeCluster: {Properties: clusterKeys, Words: map[string][]string{"flags": Flags}},
 		TypeNode:    {Properties: nodeKeys},

@@ -13,8 +13,8 @@ const publicLocation = `[^\s/@?#]+/[^\s?#]*[^\s/?#]`
 
 // CloudImages is cloud-images.cfg: additions to the built-in list of cloud images, and changes of it.
 var CloudImages = &section.Definition{
-	NeverStops: true,
-	ID:         named("image-name"),
+	StopsAt: section.NoKey,
+	ID:      named("image-name"),
 	Base: schema.Keys{
 		"checksum": matches(`sha256:[0-9a-fA-F]{64}|sha512:[0-9a-fA-F]{128}|https://` + publicLocation).Expect("sha256:HEX, sha512:HEX, or the https URL of a list of checksums").
 			Help("Checksum of the file as sha256:HEX or sha512:HEX, or the https URL of a list such as SHA256SUMS that names the file."),

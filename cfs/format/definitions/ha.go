@@ -7,9 +7,9 @@ import (
 
 // HAResources is ha/resources.cfg: guests under high availability.
 var HAResources = &section.Definition{
-	NeverStops: true,
-	ID:         named("pve-vmid"), // of the guest
-	IDsByType:  true,
+	StopsAt:   section.NoKey,
+	ID:        named("pve-vmid"), // of the guest
+	IDsByType: true,
 	Base: schema.Keys{
 		"auto-rebalance": boolean().Help("Let automatic balancing move the guest; the default is 1."),
 		"comment":        text(4096).Help("Free-form comment."),
@@ -52,8 +52,8 @@ var HARules = &section.Definition{
 
 // HAGroups is ha/groups.cfg: the older form of node affinity.
 var HAGroups = &section.Definition{
-	NeverStops: true,
-	ID:         named("pve-configid"),
+	StopsAt: section.NoKey,
+	ID:      named("pve-configid"),
 	Base: schema.Keys{
 		"comment":    text(4096).Help("Free-form comment."),
 		"nodes":      named("pve-ha-node-list").Help("Nodes on which the resources should run, each with an optional priority, such as n1:2,n2:1. Higher is preferred."),

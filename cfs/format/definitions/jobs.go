@@ -9,6 +9,8 @@ import (
 var Jobs = &section.Definition{
 	// Proxmox VE names a job by a UUID, and one that comes from vzdump.cron by a digest with a colon.
 	ID: matches(`[A-Za-z0-9][\w:-]*`).Long(64).Expect("a name of letters, digits, hyphens, underscores and colons"),
+	// These two types only delete or grant.
+	StopsAt: func(kind, _ string) bool { return kind == "prune" || kind == "realm-sync" },
 	Base: schema.Keys{
 		"all":          boolean().Help("Back up all guests of the node."),
 		"bwlimit":      integer(0).Help("Bandwidth limit for reading, in KiB/s."),
@@ -77,7 +79,8 @@ var Jobs = &section.Definition{
 
 // Replication is replication.cfg: volumes copied to another node.
 var Replication = &section.Definition{
-	ID: matches(`[1-9][0-9]{2,8}-\d{1,9}`),
+	StopsAt: section.NoKey,
+	ID:      matches(`[1-9][0-9]{2,8}-\d{1,9}`),
 	Base: schema.Keys{
 		"comment":        text(4096).Help("Free-form comment."),
 		"disable":        boolean().Help("Disable this entry without deleting it. The default is 0."),

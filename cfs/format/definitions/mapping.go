@@ -7,8 +7,9 @@ import (
 
 // PCIMappings is mapping/pci.cfg.
 var PCIMappings = &section.Definition{
-	ID:   named("pve-configid"),
-	Bare: "pci",
+	StopsAt: section.OnlyKeys("mdev"), // without it, a VM would get the whole device
+	ID:      named("pve-configid"),
+	Bare:    "pci",
 	Base: schema.Keys{
 		"description":            text(4096).Help("Free-form description."),
 		"live-migration-capable": boolean().Help("Has no effect: a VM with a PCI device migrates only while it is stopped."),
@@ -29,8 +30,9 @@ var PCIMappings = &section.Definition{
 
 // USBMappings is mapping/usb.cfg.
 var USBMappings = &section.Definition{
-	ID:   named("pve-configid"),
-	Bare: "usb",
+	StopsAt: section.NoKey,
+	ID:      named("pve-configid"),
+	Bare:    "usb",
 	Base: schema.Keys{
 		"description": text(4096).Help("Free-form description."),
 		"map": required(many(properties(schema.Keys{
@@ -47,8 +49,9 @@ var USBMappings = &section.Definition{
 
 // DirectoryMappings is mapping/directory.cfg.
 var DirectoryMappings = &section.Definition{
-	ID:   named("pve-configid"),
-	Bare: "dir",
+	StopsAt: section.NoKey,
+	ID:      named("pve-configid"),
+	Bare:    "dir",
 	Base: schema.Keys{
 		"description": text(4096).Help("Free-form description."),
 		"map": many(properties(schema.Keys{

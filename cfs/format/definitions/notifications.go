@@ -8,7 +8,8 @@ import (
 
 // Notifications is notifications.cfg: who is told of what.
 var Notifications = &section.Definition{
-	ID: named("pve-configid"),
+	StopsAt: section.NoKey, // a failure must still be reported
+	ID:      named("pve-configid"),
 	Base: schema.Keys{
 		"author":         text().Help("Display name of the mail's sender; the default is etcpve."),
 		"body":           text().Help("Template of the webhook's request body, in base64."),
@@ -51,7 +52,8 @@ func withMatcherCheck(types map[string]*section.Type) map[string]*section.Type {
 
 // NotificationSecrets is priv/notifications.cfg: what root alone may read of the same sections.
 var NotificationSecrets = &section.Definition{
-	ID: named("pve-configid"),
+	StopsAt: section.NoKey,
+	ID:      named("pve-configid"),
 	Base: schema.Keys{
 		"password": text().Secret().Help("Password for the SMTP server."),
 		"secret":   many(text()).Secret().Help("A secret that the webhook's templates can use, as name=NAME,value=BASE64. Can be repeated."),

@@ -7,7 +7,9 @@ import (
 
 // Realms is domains.cfg: where users authenticate.
 var Realms = &section.Definition{
-	ID: length(0, 32, named("pve-realm")),
+	// Without these lines, a login would need less proof, or send its password less protected.
+	StopsAt: section.OnlyKeys("acr-values", "mode", "secure", "tfa", "verify"),
+	ID:      length(0, 32, named("pve-realm")),
 	Base: schema.Keys{
 		"acr-values":        matches(`^[^\x00-\x1F\x7F <>#"]*$`).Help("Authentication context classes (acr_values) to request from the OpenID provider."),
 		"audiences":         matches(`^[^\x00-\x1F\x7F <>#"]*$`).Help("Audiences that an OpenID ID token may have besides the client ID."),

@@ -7,7 +7,8 @@ import (
 
 // RemoteReplication is remote-replication.cfg: guests that have a standby copy in another cluster.
 var RemoteReplication = &section.Definition{
-	ID: matches(`[1-9][0-9]{2,8}`),
+	StopsAt: section.OnlyKeys("target-vmid", "unreachable"),
+	ID:      matches(`[1-9][0-9]{2,8}`),
 	Base: schema.Keys{
 		"comment":       text(4096).Help("Free-form comment."),
 		"disable":       boolean().Help("Do not run the job on its schedule. The other cluster is still asked before the guest starts. The default is 0."),

@@ -7,8 +7,8 @@ import (
 
 // Zones is sdn/zones.cfg.
 var Zones = &section.Definition{
-	NeverStops: true,
-	ID:         length(2, 8, matches("[a-zA-Z][a-zA-Z0-9]*[a-zA-Z0-9]")),
+	StopsAt: section.NoKey,
+	ID:      length(2, 8, matches("[a-zA-Z][a-zA-Z0-9]*[a-zA-Z0-9]")),
 	Base: schema.Keys{
 		"advertise-subnets":           boolean().Help("Advertise the zone's subnets as EVPN routes."),
 		"anycast-gateway":             boolean().Help("Make every node the gateway of the zone's subnets for its own guests."),
@@ -49,8 +49,8 @@ var Zones = &section.Definition{
 
 // VNets is sdn/vnets.cfg.
 var VNets = &section.Definition{
-	NeverStops: true,
-	ID:         length(2, 8, matches("[a-zA-Z][a-zA-Z0-9]*[a-zA-Z0-9]")),
+	StopsAt: section.NoKey,
+	ID:      length(2, 8, matches("[a-zA-Z][a-zA-Z0-9]*[a-zA-Z0-9]")),
 	Base: schema.Keys{
 		"alias":         length(0, 256, matches(`(?i)[\(\)-_.\w\d\s\p{L}\p{M}\p{N}]{0,256}`)).Help("Descriptive name of the VNet."),
 		"isolate-ports": boolean().Help("Prevent the VNet's guests from reaching each other."),
@@ -65,8 +65,8 @@ var VNets = &section.Definition{
 
 // Subnets is sdn/subnets.cfg.
 var Subnets = &section.Definition{
-	NeverStops: true,
-	ID:         named("pve-sdn-subnet-id"),
+	StopsAt: section.NoKey,
+	ID:      named("pve-sdn-subnet-id"),
 	Base: schema.Keys{
 		"dhcp-dns-server": named("ip").Help("DNS server that DHCP announces in the subnet."),
 		"dhcp-range": many(properties(schema.Keys{
@@ -94,8 +94,8 @@ var Subnets = &section.Definition{
 
 // Controllers is sdn/controllers.cfg.
 var Controllers = &section.Definition{
-	NeverStops: true,
-	ID:         length(2, 64, matches("[a-zA-Z][a-zA-Z0-9_-]*[a-zA-Z0-9]")),
+	StopsAt: section.NoKey,
+	ID:      length(2, 64, matches("[a-zA-Z][a-zA-Z0-9_-]*[a-zA-Z0-9]")),
 	Base: schema.Keys{
 		"asn":                         integer(0, 4294967295).Help("BGP autonomous system number."),
 		"bgp-multipath-as-path-relax": boolean().Help("Allow multipath routing over BGP paths through different autonomous systems."),
@@ -119,8 +119,8 @@ var Controllers = &section.Definition{
 
 // IPAMs is sdn/ipams.cfg: who hands out addresses.
 var IPAMs = &section.Definition{
-	NeverStops: true,
-	ID:         length(2, 64, matches("[a-zA-Z][a-zA-Z0-9]*[a-zA-Z0-9]")),
+	StopsAt: section.NoKey,
+	ID:      length(2, 64, matches("[a-zA-Z][a-zA-Z0-9]*[a-zA-Z0-9]")),
 	Base: schema.Keys{
 		"fingerprint": matches("([A-Fa-f0-9]{2}:){31}[A-Fa-f0-9]{2}").Help("SHA-256 fingerprint of the server's TLS certificate, if no trusted CA has signed it."),
 		"section":     integer().Help("ID of the phpIPAM section."),
@@ -136,8 +136,8 @@ var IPAMs = &section.Definition{
 
 // DNSServers is sdn/dns.cfg.
 var DNSServers = &section.Definition{
-	NeverStops: true,
-	ID:         length(2, 64, matches("[a-zA-Z][a-zA-Z0-9]*[a-zA-Z0-9]")),
+	StopsAt: section.NoKey,
+	ID:      length(2, 64, matches("[a-zA-Z][a-zA-Z0-9]*[a-zA-Z0-9]")),
 	Base: schema.Keys{
 		"fingerprint":   matches("([A-Fa-f0-9]{2}:){31}[A-Fa-f0-9]{2}").Help("SHA-256 fingerprint of the server's TLS certificate, if no trusted CA has signed it."),
 		"key":           text().Secret().Help("API key for the PowerDNS server."),
@@ -152,7 +152,7 @@ var DNSServers = &section.Definition{
 
 // Fabrics is sdn/fabrics.cfg: routed networks between nodes.
 var Fabrics = &section.Definition{
-	NeverStops: true,
+	StopsAt: section.NoKey,
 	Base: schema.Keys{
 		"area":           text().Help("OSPF area of the fabric."),
 		"csnp_interval":  number(1, 600).Help("Seconds between OpenFabric's complete sequence number packets."),

@@ -41,6 +41,7 @@ var MetricServers = &section.Definition{
 
 // CPUModels is virtual-guest/cpu-models.conf.
 var CPUModels = &section.Definition{
+	StopsAt: section.NoKey,
 	Base: schema.Keys{
 		"cputype":         text().Help("Name of the CPU model. Custom models start with custom-."),
 		"flags":           matches("[+-][a-zA-Z0-9_.-]+(;[+-][a-zA-Z0-9_.-]+)*").Help("CPU flags to add (+FLAG) or remove (-FLAG), separated by semicolons."),
@@ -58,8 +59,8 @@ var CPUModels = &section.Definition{
 
 // ACMEPlugins is priv/acme/plugins.cfg.
 var ACMEPlugins = &section.Definition{
-	NeverStops: true,
-	ID:         named("pve-configid"),
+	StopsAt: section.NoKey,
+	ID:      named("pve-configid"),
 	Base: schema.Keys{
 		"api":              matches("[a-z0-9_]+").Help("DNS provider's API through which the ACME challenge record is created."),
 		"data":             text().Secret().Help("Credentials for the DNS provider's API: lines of NAME=VALUE, in base64."),

@@ -10,7 +10,8 @@ import (
 
 // Storage is storage.cfg: where volumes live.
 var Storage = &section.Definition{
-	ID: named("pve-storage-id"),
+	StopsAt: section.NoKey,
+	ID:      named("pve-storage-id"),
 	Base: schema.Keys{
 		"access-key":               matches(`\S+`).Help("Access key ID for the S3 bucket."),
 		"as-of":                    matches(`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:Z|[+-]\d\d:\d\d)`).Help("Show the S3 datastore read-only as it was at this time, such as 2026-01-02T03:00:00Z. The bucket must keep object versions."),

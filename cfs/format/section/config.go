@@ -31,7 +31,8 @@ type Parsed struct {
 	// Unknown names a line with an unknown part or value, and is "" if there is none. Such a section
 	// must not delete, prune or grant anything. Values lacks the unknown parts.
 	Unknown string
-	Stopped bool // it has an unknown value, so it must have no effect at all
+	Stopped bool              // by an unknown value: it must have no effect at all; see Definition.StopsAt
+	Skipped map[string]string // the unknown values that Values lacks, by key
 }
 
 // IsUsable reports whether the section may take effect.
@@ -135,7 +136,17 @@ func (p *parser) noteUnknowns(e Entry) (hasParts bool) {
 		if !p.current.Stopped {
 			p.current.Unknown = fmt.Sprintf("%s line %d: %s: %s", p.file, e.Line, e.Key, u)
 		}
-		p.current.Stopped, hasParts = p.current.Stopped || p.d.stops(u), hasParts || u.IsPart
+		if p.d.stops(p.current.Type, e.Key, u) {
+			p.current.Stopped = true
+		}
+		if u.IsPart {
+			hasParts = true
+			continue
+		}
+		if p.current.Skipped == nil {
+			p.current.Skipped = map[string]string{}
+		}
+		p.current.Skipped[e.Key] = e.Value
 	}
 	return hasParts
 }

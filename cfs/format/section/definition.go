@@ -22,8 +22,9 @@ type Definition struct {
 	ID        *schema.Property // what an id may be; nil for anything
 	IDsByType bool             // sections of different types may have the same id
 
-	// NeverStops says that the file's reader goes on with a section that has an unknown value.
-	NeverStops bool
+	// StopsAt reports whether an unknown value of a key stops a section of a type. If it is nil, all do.
+	// A section on which logins, starts or backups depend stops only where going on would be unsafe.
+	StopsAt func(kind, key string) bool
 }
 
 // A Type is one kind of section.

@@ -119,7 +119,7 @@ func (r *Reader) property(l text.Line, e Entry) {
 		at := r.at(l.Number, cmp.Or(e.Column, e.KeyColumn), e.Key, "")
 		unknowns := r.d.unknowns(kind, e)
 		for _, u := range unknowns {
-			r.refuse(r.d.refusal(u, at))
+			r.refuse(r.d.refusal(kind, u, at))
 		}
 		if unknowns == nil {
 			r.refuse(schema.Place(err, at))

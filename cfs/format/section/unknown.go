@@ -35,18 +35,29 @@ func unsupportedWord(kind, word string, words []string) *schema.Error {
 	return &schema.Error{Message: reason, Reason: reason}
 }
 
-func (d *Definition) stops(u schema.Unknown) bool { return u.Stops() && !d.NeverStops }
+// OnlyKeys returns the Definition.StopsAt for sections that only unknown values of these keys stop.
+func OnlyKeys(keys ...string) func(kind, key string) bool {
+	return func(_, key string) bool { return slices.Contains(keys, key) }
+}
+
+// NoKey is the Definition.StopsAt for sections that no unknown value stops.
+func NoKey(_, _ string) bool { return false }
+
+func (d *Definition) stops(kind, key string, u schema.Unknown) bool {
+	return u.Stops() && (d.StopsAt == nil || d.StopsAt(kind, key))
+}
 
 // refusal completes at, the place where a value begins, to the refusal of a save that adds u.
-func (d *Definition) refusal(u schema.Unknown, at text.Error) text.Error {
-	effect := "has no effect; while it is there, this section deletes, prunes and grants nothing"
-	if d.stops(u) {
+func (d *Definition) refusal(kind string, u schema.Unknown, at text.Error) text.Error {
+	const meanwhile = "; while it is there, this section deletes, prunes and grants nothing"
+	stops, effect := d.stops(kind, at.Key, u), "has no effect"+meanwhile
+	if stops {
 		effect = "stops this section: change or delete it"
 	} else if u.Stops() {
-		effect = "is kept; check that this section works as intended"
+		effect = "is not understood" + meanwhile
 	}
 	at = u.Refusal(at, at.Key, effect)
-	at.Unknown.Stops = d.stops(u)
+	at.Unknown.Stops = stops
 	return at
 }
 
@@ -54,7 +65,7 @@ func (d *Definition) refusal(u schema.Unknown, at text.Error) text.Error {
 func (d *Definition) WhyStopped(s Section) error {
 	for _, e := range s.Entries {
 		for _, u := range d.unknowns(s.Type, e) {
-			if d.stops(u) {
+			if d.stops(s.Type, e.Key, u) {
 				return fmt.Errorf("line %d: %s: %s", e.Line, e.Key, u)
 			}
 		}

@@ -22,8 +22,8 @@ func TestMappingsSayWhatANameIsHere(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	write("usb.cfg", "stick\n\tmap node=n2,id=1111:2222\n\tmap node=n1,id=0951:1666,path=1-2.3\n\nkey\n\tmap node=n1,id=1050:0407\n\nfar\n\tmap node=n2,id=0001:0002\n")
-	write("pci.cfg", "gpu\n\tmap node=n1,path=0000:01:00.4,id=10de:2231\n\tmap node=n2,path=0000:01:00.5,id=10de:2231\n\tmap node=n1,path=0000:01:00.6,id=10de:2231\n\tmdev 1\n")
+	write("usb.cfg", "stick\n\tmap node=n2,id=1111:2222\n\tmap node=n1,id=0951:1666,path=1-2.3\n\nkey\n\tmap node=n1,id=1050:0407\n\nfar\n\tmap node=n2,id=1:2\n")
+	write("pci.cfg", "gpu\n\tmap node=n1,path=0000:01:00.4,id=10de:2231\n\tmap node=n2,path=0000:01:00.5\n\tmap node=n1,path=0000:01:00.6\n\tmdev 1\n")
 	write("directory.cfg", "share\n\tmap node=n1,path="+tree+"\n\nlost\n\tmap node=n1,path=/no/such\n")
 	m := Mappings{Tree: tree, Node: "n1", Sys: t.TempDir()}
 
