@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"etcpve/agents/kit/wait"
@@ -15,13 +17,13 @@ import (
 // rejoinTimeout is how long a node whose network was repaired gets to regain quorum.
 const rejoinTimeout = 15 * time.Second
 
-// CheckLocal returns the errors of the local file.
-func (n Node) CheckLocal() error {
-	_, err := n.readValid()
+// CheckLocal returns the errors of the local file, and logs its warnings.
+func (n Node) CheckLocal(logf func(format string, a ...any)) error {
+	_, err := n.readValid(logf)
 	return err
 }
 
-func (n Node) readValid() (Version, error) {
+func (n Node) readValid(logf func(format string, a ...any)) (Version, error) {
 	local, err := n.readCompleted()
 	if err != nil {
 		return local, err
@@ -29,7 +31,46 @@ func (n Node) readValid() (Version, error) {
 	if interfaces.IsEmpty(local.Text) {
 		return local, fmt.Errorf("%s is missing or has no interface", n.LocalFile())
 	}
-	return local, Check(n.LocalFile(), local.Text)
+	if err := Check(n.LocalFile(), local.Text); err != nil {
+		return local, err
+	}
+	return local, n.checkOptions(local, logf)
+}
+
+// checkOptions refuses the options of an edit that would have no effect, unless the confirmed version
+// has them too: a mistyped bridge-ports would take the ports out of their bridge. It logs the other warnings.
+func (n Node) checkOptions(edited Version, logf func(format string, a ...any)) error {
+	s, err := n.load()
+	if err != nil {
+		return err
+	}
+	edited.Sources = n.sourcesOf(edited.Text)
+	t, err := n.targetOf(s.withPins(edited))
+	if err != nil {
+		return err
+	}
+	var confirmed target
+	if s.Good != nil {
+		if confirmed, err = n.targetOf(*s.Good); err != nil {
+			return err
+		}
+	}
+	var added []string
+	for _, ignored := range t.described.Ignored {
+		isForOthers := t.leftToIfupdown[ignored.Interface] || strings.HasPrefix(ignored.Key, "dns-") // Debian's installer writes those for resolvconf
+		if !isForOthers && !slices.Contains(confirmed.warnings, ignored.Error()) {
+			added = append(added, ignored.Error())
+		}
+	}
+	for _, warning := range t.warnings {
+		if !slices.Contains(added, warning) {
+			logf("warning: %s", warning)
+		}
+	}
+	if added == nil {
+		return nil
+	}
+	return fmt.Errorf("%s: %w\nnothing was applied; correct that, or accept it with 'pvenode network adopt'", n.LocalFile(), joined(added))
 }
 
 // Reload does what "ifreload -a" asks for: it saves an edit of the local file in the tree, and returns
@@ -48,7 +89,7 @@ func (n Node) Reload(ctx context.Context, logf func(format string, a ...any)) er
 			return nil
 		}
 	}
-	text, err := n.textToReload()
+	text, err := n.textToReload(logf)
 	if err != nil {
 		return err
 	}
@@ -60,7 +101,7 @@ func (n Node) Reload(ctx context.Context, logf func(format string, a ...any)) er
 }
 
 // textToReload returns the local file if it was edited or has never been replaced, and else the tree's file.
-func (n Node) textToReload() (string, error) {
+func (n Node) textToReload(logf func(format string, a ...any)) (string, error) {
 	w, invalid := n.wanted(view.Dir(n.Tree))
 	s, e1 := n.load()
 	local, e2 := n.readLocal()
@@ -70,7 +111,7 @@ func (n Node) textToReload() (string, error) {
 	isEdited, isRolledBack := s.hasDrift(local) && !s.wrote(local), s.rejects(w.version(s))
 	switch {
 	case !w.isManaged(), isEdited, isRolledBack && s.Good == nil:
-		local, err := n.readValid()
+		local, err := n.readValid(logf)
 		return local.Text, err
 	case isRolledBack && !s.hasDrift(local): // the caller may have lost its session, and not know of that
 		return "", fmt.Errorf("the last network change was rolled back: %s; edit %s again, or keep it as it is with 'pvenode network adopt'", s.Rejected.Reason, n.LocalFile())
@@ -100,7 +141,7 @@ func (n Node) awaitWritableTree(ctx context.Context) bool {
 
 // applyLocal tries the local file without the tree.
 func (n Node) applyLocal(ctx context.Context, logf func(format string, a ...any)) error {
-	v, err := n.readValid()
+	v, err := n.readValid(logf)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package hostnet
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -25,7 +26,12 @@ func TestReloadSavesAndAppliesAHandEdit(t *testing.T) {
 
 	m.write(m.LocalFile(), good+"\tmtu many\n")
 	m.wantError(m.reload(), "etc/network/interfaces")
-	m.wantError(m.CheckLocal(), "many")
+	m.wantError(m.CheckLocal(m.Logf), "many")
+
+	m.write(m.LocalFile(), strings.Replace(good, "bridge-ports", "bridge-port", 1))
+	m.wantError(m.CheckLocal(m.Logf), "bridge-port")
+	m.wantError(m.reload(), "bridge-port")
+	m.sh("ip link show eth0 | grep -q 'master vmbr0'")
 
 	m.write(filepath.Join(m.Tree, "nodes/n1/config"), "network-timeout: 1\nnetwork-confirm: manual\n")
 	m.write(m.LocalFile(), good+"\taddress 10.9.0.1/24\n")
@@ -54,4 +60,18 @@ func TestReloadRepairsANodeWithoutItsTree(t *testing.T) {
 	m.must(m.reload())
 	m.wantAddresses("vmbr0 192.0.2.9/24")
 	m.wantState(Applied)
+}
+
+func TestReloadWarnsOfAnOptionThatWasAccepted(t *testing.T) {
+	m := newMachine(t)
+	m.setQuorum("1")
+	const accepted = bridged + "\tfuture-option 1\n"
+	m.must(m.apply(accepted))
+	m.write(m.LocalFile(), strings.Replace(accepted, "192.0.2.1", "192.0.2.9", 1))
+	var said strings.Builder
+	m.must(m.Reload(t.Context(), func(format string, a ...any) { fmt.Fprintf(&said, format+"\n", a...) }))
+	m.wantAddresses("vmbr0 192.0.2.9/24")
+	if !strings.Contains(said.String(), "future-option") {
+		t.Errorf("got %q, want a warning about the option", said.String())
+	}
 }

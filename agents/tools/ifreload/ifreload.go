@@ -28,7 +28,7 @@ This command is a part of etcpve; see etcpve-interfaces(5).
 
 // A Network is that of a node.
 type Network interface {
-	CheckLocal() error
+	CheckLocal(logf func(format string, a ...any)) error
 	Reload(ctx context.Context, logf func(format string, a ...any)) error
 }
 
@@ -66,6 +66,7 @@ func parse(args []string) (options string, _ error) {
 
 // Run runs the tool, and returns its exit code.
 func Run(ctx context.Context, n Network, args []string, out, errOut io.Writer) int {
+	logf := func(format string, a ...any) { fmt.Fprintf(out, format+"\n", a...) }
 	options, err := parse(args)
 	switch {
 	case err != nil:
@@ -75,9 +76,9 @@ func Run(ctx context.Context, n Network, args []string, out, errOut io.Writer) i
 		fmt.Fprint(out, usage)
 		return 0
 	case strings.Contains(options, "s"):
-		err = n.CheckLocal()
+		err = n.CheckLocal(logf)
 	case strings.Contains(options, "a"):
-		err = n.Reload(ctx, func(format string, a ...any) { fmt.Fprintf(out, format+"\n", a...) })
+		err = n.Reload(ctx, logf)
 	default:
 		fmt.Fprint(errOut, usage)
 		return 2

@@ -15,7 +15,7 @@ type network struct {
 	err   error
 }
 
-func (n *network) CheckLocal() error {
+func (n *network) CheckLocal(func(string, ...any)) error {
 	n.calls = append(n.calls, "check")
 	return n.err
 }
