@@ -1,6 +1,7 @@
 package verbs
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -179,6 +180,28 @@ func TestAChainOfALinkedCloneStaysOnItsBase(t *testing.T) {
 	n.do(Stop, 101)
 	n.do(Destroy, 101)
 	n.do(Destroy, 100)
+}
+
+// QEMU 7.2 would abort at about every other snapshot.
+func TestAVMSurvivesSnapshotsOfAChainWithAnIOThread(t *testing.T) {
+	n := newNode(t)
+	n.must(n.Write(t.Context(), "storage.cfg", "dir: local\n\tpath "+n.images+"/a\n\tcontent images\n\tsnapshot-as-volume-chain 1\n"))
+	n.do(Create, 100, blank("scsihw", "virtio-scsi-single", "scsi0", "local:0.01,format=qcow2,iothread=1")...)
+	n.do(Snapshot, 100, "snapname", "stopped")
+	n.do(Start, 100)
+	var version struct{ QEMU struct{ Major int } }
+	n.must(n.Command(t.Context(), 100, "query-version", nil, &version))
+	for i := range 6 {
+		if name := fmt.Sprint("live", i); version.QEMU.Major < 9 {
+			if _, err := n.task(Snapshot, 100, "snapname", name); !strings.Contains(fmt.Sprint(err), "while the VM is stopped") {
+				t.Errorf("got %v, want a refusal with the way around it", err)
+			}
+			n.has(100, "!"+name)
+		} else {
+			n.do(Snapshot, 100, "snapname", name)
+		}
+	}
+	n.status(100, "running")
 }
 
 // chainNodes returns QEMU's nodes for the one disk of a VM that is a linked clone,

@@ -98,6 +98,9 @@ func (c *chainedDisk) drop(ctx context.Context, node any) error {
 // extend keeps the state of the volume: the storage gives its file another name
 // and begins a new one, which QEMU puts on top.
 func (c *chainedDisk) extend(ctx context.Context, name string) error {
+	if err := c.checkReopens(ctx); err != nil {
+		return err
+	}
 	current := c.files[0]
 	top := c.node(current)
 	if top == "" {
@@ -126,6 +129,27 @@ func (c *chainedDisk) extend(ctx context.Context, name string) error {
 	}
 	if err != nil {
 		return errors.Join(err, c.back(context.WithoutCancel(ctx), top, name, below))
+	}
+	return nil
+}
+
+// checkReopens refuses a drive with an I/O thread in a QEMU before version 9. That often aborts when
+// blockdev-reopen closes the old file, and also when another node is added to keep the file open.
+func (c *chainedDisk) checkReopens(ctx context.Context) error {
+	r, _, err := c.Record(c.VM)
+	if err != nil {
+		return err
+	}
+	if r.Config.IOThread(c.drive.Key, c.drive.Options) == "" {
+		return nil
+	}
+	var version struct{ QEMU struct{ Major int } }
+	if err := c.Command(ctx, c.VM, "query-version", nil, &version); err != nil {
+		return err
+	}
+	if version.QEMU.Major < 9 {
+		return errors.New("QEMU before version 9 may crash at a live snapshot of a volume chain with iothread=1; " +
+			"take the snapshot while the VM is stopped, or restart the VM without that option")
 	}
 	return nil
 }

@@ -54,7 +54,7 @@ func (b *builder) iothreads() error {
 		if err != nil {
 			return err
 		}
-		if thread := b.iothread(key, o); thread != "" {
+		if thread := b.config.IOThread(key, o); thread != "" {
 			b.object(qdev.New("iothread", "id", thread))
 		}
 		if o["file"] != "none" {
@@ -73,20 +73,6 @@ func (b *builder) throttleGroup(key string, o Options) error {
 	}
 	b.arg("-object", qdev.JSON(limit.Object()))
 	return nil
-}
-
-// iothread names the thread of a drive that asks for one and can have one: a
-// virtio disk, or a SCSI disk with a controller of its own.
-func (b *builder) iothread(key string, o Options) string {
-	bus, n, _ := DriveBus(key)
-	switch {
-	case !o.Bool("iothread", false) || b.config.Bool("template", false):
-	case bus == "virtio":
-		return "iothread-" + key
-	case bus == "scsi" && b.config["scsihw"] == "virtio-scsi-single":
-		return fmt.Sprintf("iothread-virtioscsi%d", n)
-	}
-	return ""
 }
 
 // DriveOf returns one drive of a guest, for plugging it in while the guest runs.
@@ -108,7 +94,7 @@ func (b *builder) drive(key string) (d Drive, err error) {
 	if err != nil {
 		return d, err
 	}
-	d = Drive{Key: key, IOThread: b.iothread(key, o)}
+	d = Drive{Key: key, IOThread: b.config.IOThread(key, o)}
 	if d.Limit, err = throttle.Parse(key, o); err != nil {
 		return d, config.Errorf(key, "%w", err)
 	}

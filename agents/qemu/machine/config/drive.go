@@ -4,6 +4,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
+	"fmt"
 )
 
 // driveBuses are the kinds of drives in the order in which they are made, each
@@ -54,4 +55,18 @@ func (c Config) IsCDROM(key string) bool {
 func (c Config) IsCloudInit(key string) bool {
 	o, err := c.Options(key, "file")
 	return err == nil && guest.IsCloudInit(o["file"])
+}
+
+// IOThread names the thread of a drive that asks for one and can have one: a
+// virtio disk, or a SCSI disk with a controller of its own.
+func (c Config) IOThread(key string, o Options) string {
+	bus, n, _ := DriveBus(key)
+	switch {
+	case !o.Bool("iothread", false) || c.Bool("template", false):
+	case bus == "virtio":
+		return "iothread-" + key
+	case bus == "scsi" && c["scsihw"] == "virtio-scsi-single":
+		return fmt.Sprintf("iothread-virtioscsi%d", n)
+	}
+	return ""
 }
