@@ -91,12 +91,16 @@ func (g guests) Start(sid string) error {
 		return err
 	}
 	var said report
+	isFrozen := isFrozenAtStart(g.files.Root, at)
 	err = g.await(power.StartTimeoutOf(g.files.Root, at), func() bool {
 		if err := g.checkOwnCopy(at); err != nil {
 			said = report{failed: true, reason: err.Error()}
 			return true
 		}
 		said = g.report(at)
+		if isFrozen && said.guest == string(power.Paused) && g.Running(sid) {
+			return true
+		}
 		// Reports have milliseconds; one of an earlier try speaks of another start.
 		return said.failed && said.time.After(asked) || said.guest == "running" && g.Running(sid)
 	})
@@ -111,6 +115,12 @@ func (g guests) Start(sid string) error {
 		err = errors.Join(err, power.Write(g.files.Root, at.VMID, power.Stopped))
 	}
 	return err
+}
+
+// isFrozenAtStart reports whether a VM has the option freeze, with which its start ends before its CPUs run.
+func isFrozenAtStart(tree string, at layout.Guest) bool {
+	c, _, err := view.Dir(tree).Guest(at)
+	return err == nil && at.Kind == layout.QEMU && c.Main.Bool(at.Kind, "freeze")
 }
 
 // releaseFenced completes the recovery of a service by a master with an older release, which knows

@@ -5,8 +5,10 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 
 	"etcpve/agents/guest/kinds"
+	"etcpve/agents/ha"
 	"etcpve/cfs/layout"
 	"etcpve/fixtures/await"
 )
@@ -36,4 +38,19 @@ func TestTheMoveOfAStoppedContainerAllowsForItsStart(t *testing.T) {
 		}
 		return text
 	}, "restart: 1")
+}
+
+func TestAVMWithFreezeHasStartedWhenItIsPaused(t *testing.T) {
+	for config, hasStarted := range map[string]bool{"freeze: 1\n": true, "freeze: 0\n": false} {
+		synctest.Test(t, func(t *testing.T) {
+			tree := plant(t, map[string]string{
+				"nodes/n1/qemu-server/100.conf":         config,
+				".status/nodes/n1/qemu-server/100.conf": "state: applied\nguest: paused\n",
+			})
+			err := guests{ctx: t.Context(), files: tree, node: "n1", log: func(ha.Level, string) {}}.Start("vm:100")
+			if (err == nil) != hasStarted {
+				t.Errorf("%q: got %v, want a start: %t", config, err, hasStarted)
+			}
+		})
+	}
 }
