@@ -13,9 +13,12 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/reserve"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/seekable"
 	"etcpve/agents/storage/series"
@@ -24,8 +27,6 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/render"
 	"etcpve/cfs/layout/treefile"
-
-	"golang.org/x/sys/unix"
 )
 
 // unfinished ends the names of archives that are being written. No list shows them.
@@ -96,7 +97,7 @@ func (b Backups) stream(ctx context.Context, o options, j job.Job, kind Kind) er
 		if err != nil {
 			return err
 		}
-		return errors.Join(o.packed(ctx, pipe, func(to io.Writer) error { return kind.Write(ctx, j, o.Backup, to) }), pipe.Close())
+		return errors.Join(o.packed(ctx, newWriteBehind(pipe), func(to io.Writer) error { return kind.Write(ctx, j, o.Backup, to) }), pipe.Close())
 	}, func() error { return nil }, "TARGET=-")
 }
 
@@ -141,12 +142,12 @@ func (o options) write(ctx context.Context, path string, fill func(io.Writer) er
 	if err != nil {
 		return err
 	}
-	if err = o.packed(ctx, f, fill); err == nil {
-		err = f.Sync()
+	out := newWriteBehind(f)
+	if err = o.packed(ctx, out, fill); err == nil {
+		err = out.sync()
 	}
-	var room unix.Statfs_t
-	if err != nil && unix.Fstatfs(int(f.Fd()), &room) == nil && room.Bavail*uint64(room.Bsize) < 1<<20 {
-		err = fmt.Errorf("%s is full: free some space, or keep fewer backups with prune-backups", filepath.Dir(path))
+	if errors.Is(out.err, unix.ENOSPC) { // QEMU and tar report only that a write has failed
+		err = fmt.Errorf("%s is full: free some space, or keep fewer backups with prune-backups: %w", filepath.Dir(path), out.err)
 	}
 	if err = errors.Join(err, f.Close()); err == nil {
 		err = o.label(path)
@@ -193,13 +194,13 @@ func removeOrphanedLabel(archive string) {
 }
 
 // packed lets the content of a file go through the program that compresses it.
-func (o options) packed(ctx context.Context, f *os.File, fill func(io.Writer) error) error {
+func (o options) packed(ctx context.Context, f io.Writer, fill func(io.Writer) error) error {
 	if o.frames > 0 {
-		out := seekable.NewWriter(&writeBehind{file: f}, o.frames)
+		out := seekable.NewWriter(f, o.frames)
 		return cmp.Or(fill(out), out.Close())
 	}
 	if o.packer == nil {
-		out := bufio.NewWriterSize(&writeBehind{file: f}, 4<<20)
+		out := bufio.NewWriterSize(f, 4<<20)
 		return errors.Join(fill(out), out.Flush())
 	}
 	read, write := io.Pipe()
@@ -222,18 +223,28 @@ func (o options) packed(ctx context.Context, f *os.File, fill func(io.Writer) er
 }
 
 // A writeBehind has the disk begin with what is written at once, which leaves little for the final sync.
+// It leaves the file system's reserve free.
 type writeBehind struct {
-	file             *os.File
+	to               reserve.Writer
 	written, started int64
+	err              error // the first one
 }
 
+func newWriteBehind(f *os.File) *writeBehind { return &writeBehind{to: reserve.Writer{File: f}} }
+
 func (w *writeBehind) Write(p []byte) (int, error) {
-	n, err := w.file.Write(p)
+	n, err := w.to.Write(p)
+	w.err = cmp.Or(w.err, err)
 	if w.written += int64(n); w.written-w.started >= 16<<20 {
-		_ = unix.SyncFileRange(int(w.file.Fd()), w.started, w.written-w.started, unix.SYNC_FILE_RANGE_WRITE) // a hint, which pipes refuse
+		_ = unix.SyncFileRange(int(w.to.File.Fd()), w.started, w.written-w.started, unix.SYNC_FILE_RANGE_WRITE) // a hint, which pipes refuse
 		w.started = w.written
 	}
 	return n, err
+}
+
+func (w *writeBehind) sync() error {
+	w.err = cmp.Or(w.err, w.to.File.Sync())
+	return w.err
 }
 
 // annotate gives a backup its notes and its protection.

@@ -140,7 +140,7 @@ func (c Catalog) Alloc(ctx context.Context, id string, r Request) (made ID, err 
 	})
 	if err == nil {
 		c.useNew(ctx, made)
-		watchSpace(ctx, s, p, made.Name)
+		c.locateStorage(s, p).watchSpace(ctx, made.Name, r.Bytes)
 		err = c.syncMade(made)
 	}
 	return made, err

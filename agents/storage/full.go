@@ -37,9 +37,32 @@ func (c Catalog) Room(ctx context.Context, id string, vmid uint32) (space.Room, 
 	})
 }
 
-// watchSpace has the task of ctx stopped before a new volume of its fills a thin pool.
-func watchSpace(ctx context.Context, s *Config, p Plugin, name string) {
-	if pool, ok := p.(ThinPool); ok {
-		space.Watch(ctx, s.ID, name, func(ctx context.Context, own []string) (space.Usage, error) { return pool.PoolUsage(ctx, s, own) })
+// watchSpace has the task of ctx stopped before a new volume of its fills a pool or a file system.
+// The volume's size is in bytes, and 0 if it is not known.
+func (at Located) watchSpace(ctx context.Context, name string, size int64) {
+	if pool, isThin := at.Plugin.(ThinPool); isThin {
+		space.Watch(ctx, at.Config.ID, name, size, func(ctx context.Context, own []string) (space.Usage, error) {
+			return pool.PoolUsage(ctx, at.Config, own)
+		})
+	} else if at.Config.Path() != "" {
+		space.Watch(ctx, at.Config.ID, name, size, at.usageOfFiles)
 	}
+}
+
+// usageOfFiles is the space.Measure of a storage with a file system.
+func (at Located) usageOfFiles(ctx context.Context, own []string) (space.Usage, error) {
+	var paths []string
+	for _, name := range own {
+		v, err := at.Plugin.Parse(name)
+		if err != nil {
+			return space.Usage{}, err
+		}
+		path, err := at.Plugin.Path(at.Config, v, "")
+		if err != nil {
+			return space.Usage{}, err
+		}
+		paths = append(paths, path)
+	}
+	dir := filepath.Dir(paths[0])
+	return callFor(ctx, at, dir, func(context.Context) (space.Usage, error) { return space.OfFiles(dir, paths...) })
 }

@@ -145,7 +145,7 @@ type (
 		UnlessFull(ctx context.Context, c *Config, write func(context.Context) error) error
 	}
 
-	// A ThinPool fails the writes of all its guests when it is full. PoolUsage counts the named volumes as Own.
+	// A ThinPool fails or stalls the writes of all its guests when it is full. PoolUsage counts the named volumes as Own, if it can.
 	ThinPool interface {
 		PoolUsage(ctx context.Context, c *Config, own []string) (space.Usage, error)
 	}

@@ -60,7 +60,7 @@ func (c Catalog) Import(ctx context.Context, text string, s Stream, rename bool,
 			return ID{}, err
 		}
 	}
-	watchSpace(ctx, at.Config, at.Plugin, at.Volume.Name)
+	at.watchSpace(ctx, at.Volume.Name, 0)
 	if err := p.Import(ctx, at.Config, at.Volume, s, from); err != nil {
 		return ID{}, fmt.Errorf("volume '%s': import: %w", at.ID, err)
 	}

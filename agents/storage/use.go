@@ -67,7 +67,7 @@ func (c Catalog) Use(ctx context.Context, has func() []string) (_ context.Contex
 	}
 }
 
-// Using makes each task of a handler a piece of work, which must not fill a thin pool.
+// Using makes each task of a handler a piece of work, which must leave each storage its reserve.
 func (c Catalog) Using(h task.Handler) task.Handler {
 	return func(ctx context.Context, r task.Request, log *task.Log) error {
 		ctx, end := c.Use(ctx, nil)

@@ -2,11 +2,9 @@ package spill
 
 import (
 	"errors"
-	"fmt"
 	"os"
-	"path/filepath"
 
-	"golang.org/x/sys/unix"
+	"etcpve/agents/kit/reserve"
 )
 
 // File makes a file without a name, whose room is free again when it is closed.
@@ -21,8 +19,7 @@ func File(dir string) (*os.File, error) {
 	return f, nil
 }
 
-// Sparing writes a large temporary file, and leaves 5 % of its file system or 1 GiB free, whichever
-// is less: the cluster's database and the disks of guests may be there too.
+// Sparing writes a large temporary file, and leaves its file system's reserve free.
 type Sparing struct{ File *os.File }
 
 // WriteAt fails with ENOSPC where the reserve begins.
@@ -30,12 +27,8 @@ func (s Sparing) WriteAt(p []byte, offset int64) (int, error) {
 	if len(p) == 0 {
 		return 0, nil
 	}
-	var info unix.Statfs_t
-	if err := unix.Fstatfs(int(s.File.Fd()), &info); err != nil {
+	if _, err := reserve.CheckFile(s.File, int64(len(p))); err != nil {
 		return 0, err
-	}
-	if free, reserve := int64(info.Bavail)*info.Bsize, min(int64(info.Blocks)*info.Bsize/20, 1<<30); info.Blocks > 0 && free-int64(len(p)) < reserve {
-		return 0, fmt.Errorf("%s has only %d MiB of free space left: %w", filepath.Dir(s.File.Name()), free>>20, unix.ENOSPC)
 	}
 	return s.File.WriteAt(p, offset)
 }

@@ -16,6 +16,7 @@ import (
 	"etcpve/agents/lxc/hold"
 	"etcpve/agents/lxc/record"
 	"etcpve/agents/storage/datastore/pxar"
+	"etcpve/agents/storage/space"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
@@ -37,6 +38,8 @@ func (w *work) liveMounts(ctx context.Context, inEffect *guest.Section) (all []h
 	return all, nil
 }
 
+const largerScratch = "set a tmpdir with more free space, or use mode stop"
+
 // fromCopy copies the files twice: while the container goes on, and what has changed
 // meanwhile while it stands still.
 func (w *work) fromCopy(ctx context.Context) error {
@@ -44,7 +47,7 @@ func (w *work) fromCopy(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("tmpdir: %w", err)
 	}
-	if err := errors.Join(w.Keep(copyKey, dir), w.give(dir)); err != nil {
+	if err := errors.Join(w.Keep(copyKey, dir), w.give(dir), space.WatchTemporary(ctx, dir, largerScratch)); err != nil {
 		return errors.Join(err, os.Remove(dir))
 	}
 	r, _, err := record.Dir(w.at.RunDir).Load(w.VMID)
@@ -88,7 +91,7 @@ func (w *work) fromCopy(ctx context.Context) error {
 	switch {
 	case err == nil:
 	case strings.Contains(err.Error(), "No space left") || strings.Contains(err.Error(), "quota exceeded"):
-		return fmt.Errorf("copy to %s: %w: set a tmpdir with more free space, or use mode stop", w.how.Scratch, err)
+		return fmt.Errorf("copy to %s: %w: %s", w.how.Scratch, err, largerScratch)
 	default:
 		return fmt.Errorf("copy to %s: %w", w.how.Scratch, err)
 	}

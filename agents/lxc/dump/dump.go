@@ -26,6 +26,7 @@ import (
 	"etcpve/agents/lxc/node"
 	"etcpve/agents/lxc/record"
 	"etcpve/agents/storage/mounts"
+	"etcpve/agents/storage/space"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
@@ -141,7 +142,7 @@ func (w *work) read(ctx context.Context, c *guest.Config, running bool) error {
 	case mode == "snapshot":
 		return w.fromSnapshots(ctx)
 	case mode == "suspend":
-		return w.fromCopy(ctx)
+		return space.Guard(ctx, w.fromCopy) // a tmpdir that is about to be full ends only this container's backup
 	case running:
 		return w.fromStopped(ctx)
 	}

@@ -99,7 +99,7 @@ func (w *work) do(ctx context.Context, prepare func(*disk), write func(context.C
 	if w.how.Fleecing != "" {
 		defer w.freeFleecing(context.WithoutCancel(ctx))
 	}
-	// With a guard of its own, a thin pool that is about to be full ends only this VM's backup.
+	// With a guard of its own, a fleecing storage or tmpdir that is about to be full ends only this VM's backup.
 	return space.Guard(ctx, func(ctx context.Context) error { return w.atOneMoment(ctx, c, write) })
 }
 

@@ -1,6 +1,7 @@
 package verbs
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -30,7 +31,8 @@ func TestFullStorageLeavesNothingHalfDone(t *testing.T) {
 	full := func(kind string, vmid uint32, params ...string) {
 		t.Helper()
 		log, err := n.task(kind, vmid, params...)
-		if err == nil || !strings.Contains(strings.ToLower(err.Error()), "no space left") {
+		// The reserve of so small a disk is less than one write, so either may end the task.
+		if text := strings.ToLower(fmt.Sprint(err)); !strings.Contains(text, "no space left") && !strings.Contains(text, "not enough space on storage 'other'") {
 			t.Errorf("%s %q: %v\n%s", kind, params, err, log)
 		}
 		if left := n.names("other"); len(left) > 0 {

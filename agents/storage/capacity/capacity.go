@@ -1,6 +1,6 @@
 // Package capacity checks before a task writes whether its new volumes fit on their storages.
 //
-// It refuses only what is known not to fit, and package space guards thin pools against the rest.
+// It refuses only what is known not to fit, and package space guards the storages against the rest.
 // A thin storage needs no space for zeros, so a source is read if neither its size nor its allocation fits.
 package capacity
 

@@ -49,6 +49,9 @@ func (g Gauge) Allocated(ctx context.Context, volume string) (int64, error) {
 	if pool, isThin := at.Plugin.(storage.ThinPool); isThin {
 		return storage.Inspect(ctx, g.Catalog, volume, func(ctx context.Context) (int64, error) {
 			u, err := pool.PoolUsage(ctx, at.Config, []string{at.Volume.File})
+			if err == nil && u.IsOwnUnknown {
+				err = errNotReported
+			}
 			return u.Own, err
 		})
 	}

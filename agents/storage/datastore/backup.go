@@ -190,7 +190,12 @@ func (b *Backup) Finish(ctx context.Context, notes string) error {
 }
 
 // Abort removes what was written. It is harmless after Finish.
-func (b *Backup) Abort(ctx context.Context) error { return b.session.Abort(ctx) }
+func (b *Backup) Abort(ctx context.Context) error {
+	if d, ok := b.session.(Discarder); ok {
+		return d.Discard(ctx)
+	}
+	return b.session.Abort(ctx)
+}
 
 // zeros is what most of a new disk has.
 var zeros [index.ChunkSize]byte

@@ -107,6 +107,11 @@ type (
 		ExplainEmpty(ctx context.Context) string
 	}
 
+	// A Discarder is a session that can also remove the chunks that it has added, when it is aborted.
+	Discarder interface {
+		Discard(ctx context.Context) error
+	}
+
 	// A Holder knows whether it has a chunk that is sound, whoever it is of. Then the chunk
 	// may be added to an index.
 	Holder interface {

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/reserve"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/transfer"
@@ -101,10 +102,10 @@ func write(from io.Reader, path, algorithm string) (name, sum string, err error)
 	if err != nil {
 		return "", "", err
 	}
-	to, h := io.Writer(f), hash.Hash(nil)
+	to, h := io.Writer(&reserve.Writer{File: f}), hash.Hash(nil)
 	if algorithm != "" {
 		h = sums[algorithm]()
-		to = io.MultiWriter(f, h)
+		to = io.MultiWriter(to, h)
 	}
 	_, err = io.CopyBuffer(struct{ io.Writer }{to}, struct{ io.Reader }{from}, make([]byte, 256<<10))
 	if err = errors.Join(err, f.Chmod(0o644), f.Close()); err != nil {

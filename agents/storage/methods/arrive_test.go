@@ -8,11 +8,14 @@ import (
 	"mime/multipart"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"etcpve/agents/kit/task"
 	"etcpve/agents/rest/resttest"
@@ -118,4 +121,24 @@ func TestFilesAreDownloaded(t *testing.T) {
 		}
 	}
 	s.Want([][3]string{{"GET /nodes/n1/query-url-metadata?url=" + server.URL + "/x.iso", `{"filename":"x.iso","mimetype":"application/x-iso9660-image","size":5}}`, `null,"message":"Permission check failed`}})
+}
+
+func TestADownloadLeavesTheReserve(t *testing.T) {
+	tree, s := serve(t)
+	small := t.TempDir()
+	if err := unix.Mount("small", small, "tmpfs", 0, "size=20m"); err != nil {
+		t.Skip("needs root: ", err)
+	}
+	defer func() { _ = unix.Unmount(small, unix.MNT_DETACH) }()
+	tree.Put("storage.cfg", "dir: one\n\tpath "+small+"\n\tcontent iso\n")
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = w.Write(make([]byte, 19<<20+512<<10)) // it would fit without the reserve
+	}))
+	defer server.Close()
+	_, body := s.Send("POST", "/api2/json/nodes/n1/storage/one/download-url", resttest.Root+"\nContent-Type: application/x-www-form-urlencoded",
+		strings.NewReader("content=iso&filename=x.iso&url="+server.URL))
+	got := await(t, tree, body)
+	if left, _ := os.ReadDir(small + "/template/iso"); !strings.Contains(got, "keeps 1 MiB in reserve") || len(left) > 0 {
+		t.Errorf("got %q and the files %v, want a failure that leaves none", got, left)
+	}
 }

@@ -1,8 +1,11 @@
-// Package space stops a task before the volumes that it has created fill a thin pool.
+// Package space stops a task before the volumes that it has created fill a thin pool, a Ceph pool or a file system.
 //
 // How much a copy needs is seldom known beforehand, because zeros take no space. So the pool is
-// polled while the task runs, and the task ends when its own data reaches the pool's reserve.
+// polled while the task runs, and the task ends when it adds data to a pool that is down to its reserve.
 // Writers in this process also ask before each write. Empty volumes always pass.
+//
+// Tasks do not know of each other, because they may run on different nodes. Each counts on only a share
+// of the free space until it measures again, so the reserve holds for all of them together.
 package space
 
 import (
@@ -21,26 +24,13 @@ import (
 const (
 	maxMetadata = 95 // percent
 
-	// A pool is polled often enough for this many bytes per second, within the two intervals.
+	// A pool is polled often enough for this many bytes per second, within the intervals.
 	fastestWrite = 4 << 30
-	minInterval  = 100 * time.Millisecond
 	maxInterval  = 5 * time.Second
+
+	shares  = 4       // how many tasks may count on the same free space
+	minRate = 2 << 20 // bytes per second
 )
-
-// Usage is the state of a pool. Sizes are in bytes.
-type Usage struct {
-	Size, Free int64
-	Own        int64   // allocated to the task's volumes
-	OwnSize    int64   // the most that they can allocate
-	Metadata   float64 // percent used
-	Compresses bool    // data may allocate less than was written
-}
-
-// reserve is what a task leaves to the guests: 2 % of the pool, from 256 MiB to 8 GiB, but at most a tenth.
-func (u Usage) reserve() int64 { return min(max(u.Size/50, 256<<20), 8<<30, u.Size/10) }
-
-// room is how much the task's volumes may allocate in all.
-func (u Usage) room() int64 { return max(u.Own+u.Free-u.reserve(), 0) }
 
 // A Measure returns the usage of a pool, given the names of the task's volumes.
 type Measure func(ctx context.Context, own []string) (Usage, error)
@@ -52,7 +42,7 @@ type guard struct {
 	stopping   sync.Once
 	beforeStop func(reason error) // may be nil
 	polling    sync.WaitGroup
-	pools      sync.Map // *Pool by the ID of its storage
+	pools      sync.Map // *Pool by the ID of its storage, or by a temporary path
 }
 
 type guardKey struct{}
@@ -97,31 +87,36 @@ func Exhausted(ctx context.Context) error {
 	return nil
 }
 
-// A Pool is a thin pool in which a task has created volumes. A nil Pool has unlimited space.
+// A Pool is one in which a task has created volumes. A nil Pool has unlimited space.
 type Pool struct {
-	id      string
-	measure Measure
-	stop    func(error) // ends the task
-	recount func()      // measures the pool now
+	place, remedy string // for errors
+	measure       Measure
+	stop          func(error) // ends the task
+	recount       func()      // measures the pool now
 
-	mu    sync.Mutex // guards what follows
-	own   []string
-	usage Usage // zero until it is measured
-	taken int64
+	mu         sync.Mutex // guards what follows
+	own        []string
+	ownSize    int64 // the most that those can allocate
+	usage      Usage // zero until it is measured
+	firstFree  int64 // at the first measurement
+	taken      int64
+	unmeasured int64 // the part of taken since the last measurement
 }
 
-// Watch adds a new volume to the task of ctx. Outside of Guard it does nothing.
-func Watch(ctx context.Context, storageID, name string, measure Measure) {
-	g, isGuarded := ctx.Value(guardKey{}).(*guard)
-	if !isGuarded {
-		return
+// Watch adds a new volume of a size in bytes to the task of ctx. Outside of Guard it does nothing.
+func Watch(ctx context.Context, storageID, name string, size int64, measure Measure) {
+	if g, isGuarded := ctx.Value(guardKey{}).(*guard); isGuarded {
+		g.watch(ctx, storageID, &Pool{place: "on storage '" + storageID + "'", measure: measure}, name, size)
 	}
-	fresh := &Pool{id: storageID, measure: measure, stop: g.stop}
-	fresh.recount = func() { fresh.refresh(g.ctx) }
-	entry, isWatched := g.pools.LoadOrStore(storageID, fresh)
+}
+
+// watch adds a volume to the pool with a key, which is fresh unless the task has one already.
+func (g *guard) watch(ctx context.Context, key string, fresh *Pool, name string, size int64) {
+	fresh.stop, fresh.recount = g.stop, func() { fresh.refresh(g.ctx) }
+	entry, isWatched := g.pools.LoadOrStore(key, fresh)
 	p := entry.(*Pool)
 	p.mu.Lock()
-	p.own = append(p.own, name)
+	p.own, p.ownSize = append(p.own, name), p.ownSize+size
 	p.mu.Unlock()
 	if u := p.refresh(ctx); !isWatched {
 		g.polling.Go(func() { g.poll(p, u) })
@@ -141,7 +136,7 @@ func Of(ctx context.Context, id string) (p *Pool) {
 func (g *guard) poll(p *Pool, u Usage) {
 	for {
 		untilReserve := time.Duration(float64(u.Free-u.reserve()) / fastestWrite * float64(time.Second))
-		if wait.Sleep(g.ctx, min(max(untilReserve, minInterval), maxInterval)) != nil {
+		if wait.Sleep(g.ctx, min(max(untilReserve, kinds[u.Kind].minInterval), maxInterval)) != nil {
 			return
 		}
 		before := u.Own
@@ -156,23 +151,31 @@ func (g *guard) poll(p *Pool, u Usage) {
 func (p *Pool) refresh(ctx context.Context) Usage {
 	p.mu.Lock()
 	own := slices.Clone(p.own)
+	p.unmeasured = 0
 	p.mu.Unlock()
 	u, err := p.measure(ctx, own)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err == nil && len(own) == len(p.own) {
-		p.usage = u
+	if err != nil || len(own) != len(p.own) {
+		return p.usage
 	}
-	return p.usage
+	if p.usage.Size == 0 {
+		p.firstFree = u.Free
+	}
+	if u.IsOwnUnknown {
+		u.Own = max(p.firstFree-u.Free, 0)
+	}
+	p.usage = u
+	return u
 }
 
 // check refuses to let the task's volumes allocate so many bytes in all.
 func (p *Pool) check(u Usage, bytes int64) error {
 	switch {
 	case u.Metadata >= maxMetadata:
-		return fmt.Errorf("%w on storage '%s': %s", errNoSpace, p.id, u.describeMetadata())
+		return fmt.Errorf("%w %s: %s", errNoSpace, p.place, u.describeMetadata())
 	case u.Size > 0 && bytes > u.room():
-		return fmt.Errorf("%w on storage '%s': the data exceeds the %d MiB that are available (%s)", errNoSpace, p.id, u.room()>>20, u.describeReserve())
+		return fmt.Errorf("%w %s: the data exceeds the %d MiB that are available (%s)%s", errNoSpace, p.place, u.room()>>20, u.describeReserve(), p.remedy)
 	}
 	return nil
 }
@@ -185,13 +188,20 @@ func (p *Pool) Take(bytes int) error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.taken += int64(bytes)
-	err := p.check(p.usage, p.taken)
-	if err != nil && p.usage.Compresses {
+	n := int64(bytes)
+	recount := func() {
 		p.mu.Unlock()
+		defer p.mu.Lock()
 		p.recount()
-		p.mu.Lock()
-		p.taken = p.usage.Own + int64(bytes)
+	}
+	if u := p.usage; u.Size > 0 && p.unmeasured+n > max(u.Free-u.reserve(), u.reserve()/2)/shares {
+		recount()
+	}
+	p.taken, p.unmeasured = p.taken+n, p.unmeasured+n
+	err := p.check(p.usage, max(p.taken, p.usage.Own+p.unmeasured))
+	if err != nil && p.usage.Compresses {
+		recount()
+		p.taken, p.unmeasured = p.usage.Own+n, n
 		err = p.check(p.usage, p.taken)
 	}
 	if err != nil {
@@ -201,16 +211,17 @@ func (p *Pool) Take(bytes int) error {
 }
 
 // Rate lowers a limit in bytes per second, which is 0 for none, for a program that cannot call Take.
-// If the volumes may not fit, it must not get through the reserve between two polls.
+// If the volumes may not fit beside those of other tasks, it must not get through the reserve between two polls.
 func (p *Pool) Rate(limit int64) int64 {
 	if p == nil {
 		return limit
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.usage.OwnSize <= p.usage.room() {
+	u := p.usage
+	if u.Size == 0 || p.ownSize <= u.room()/shares {
 		return limit
 	}
-	safe := p.usage.reserve() / 2
+	safe := max(int64(float64(u.reserve())/kinds[u.Kind].reserveTime.Seconds()), minRate)
 	return min(cmp.Or(limit, safe), safe)
 }

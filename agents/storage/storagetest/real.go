@@ -237,6 +237,15 @@ func (s scene) room() space.Room {
 	return room
 }
 
+// available returns the free bytes of the storage, its reserve included.
+func (s scene) available() int64 {
+	config, _, err := s.storages.Find(subject)
+	s.must(err)
+	status, err := s.storages.Status(s.Context(), config)
+	s.must(err)
+	return status.Available
+}
+
 func (s scene) checkSpace(path string) error {
 	source, size, err := s.storages.Source(s.Context(), path)
 	s.must(err)
@@ -248,7 +257,7 @@ func (s scene) checkSpace(path string) error {
 func (s scene) refuses() {
 	beside := s.startNeighbour()
 	room := s.room()
-	size := (room.Free>>22 + 3) << 22
+	size := (s.available()>>22 + 3) << 22
 	isThin, large := !room.IsThick && !room.FillsDisks, s.image(size, size, 0)
 	want := fmt.Sprintf("not enough space on storage 'subject': %d MiB are needed", size>>20)
 	if err := s.checkSpace(large); strings.Contains(fmt.Sprint(err), want) == (isThin && room.Compresses) {
@@ -260,7 +269,7 @@ func (s scene) refuses() {
 	} else if isThin {
 		s.free(s.mustCopy(zeros, "", 100))
 	}
-	if _, isGuarded := s.Plugin.(storage.ThinPool); isGuarded || !isThin {
+	if s.Type != "rbd" { // whose figures come too late for so small a pool
 		if _, err := s.copy(s.Context(), large, "", 100); err == nil {
 			s.Error("an unchecked copy that is too large has succeeded")
 		}
@@ -280,7 +289,7 @@ func (s scene) fill() (undo func()) {
 		s.must(err)
 		return func() { s.free(made.String()) }
 	}
-	size := (room.Free>>22 + 4) << 22
+	size := (s.available()>>22 + 4) << 22
 	made, err := s.storages.Alloc(s.Context(), subject, storage.Request{VMID: 103, Bytes: size})
 	s.must(err)
 	argv := []string{"qemu-img", "convert", "-n", "-t", "none", "--image-opts", "--target-image-opts", s.imageOpts(s.image(size, size, 0)), s.imageOpts(made.String())}

@@ -233,14 +233,10 @@ func (Plugin) Damage(_ context.Context, c *storage.Config) (string, error) {
 	return mounts.Read().WhyUnwritable(path, use), nil
 }
 
-// plainFileSystems has the magic numbers of ext4, XFS and tmpfs, which store data as it is.
-var plainFileSystems = []int64{0xef53, 0x58465342, 0x01021994}
-
-// Room includes the blocks that are reserved for root, because tasks run as root.
+// Room leaves the file system's reserve free.
 func (Plugin) Room(_ context.Context, c *storage.Config) (space.Room, error) {
-	var fs syscall.Statfs_t
-	err := syscall.Statfs(c.Path(), &fs)
-	return space.Room{IsKnown: fs.Blocks > 0, Free: int64(fs.Bfree) * int64(fs.Bsize), Compresses: !slices.Contains(plainFileSystems, int64(fs.Type))}, err
+	u, err := space.OfFiles(c.Path())
+	return u.Room(), err
 }
 
 func (p Plugin) zone() *time.Location { return cmp.Or(p.Zone, host.Location()) }

@@ -107,7 +107,7 @@ func (p Thin) PoolUsage(ctx context.Context, c *storage.Config, own []string) (u
 			u.Size, u.Free = number(l.Size), number(l.Size)-l.allocated()
 			u.Metadata, _ = strconv.ParseFloat(l.Metadata, 64) // an inactive pool has none
 		} else if slices.Contains(own, l.Name) {
-			u.Own, u.OwnSize = u.Own+l.allocated(), u.OwnSize+number(l.Size)
+			u.Own += l.allocated()
 		}
 	}
 	return u, err

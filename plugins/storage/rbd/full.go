@@ -78,13 +78,21 @@ type poolDetail struct {
 	}
 }
 
-// Room returns what Ceph expects the pool to take before an OSD is full or the quota is reached.
+// PoolUsage returns what Ceph expects the pool to take before an OSD is full or the quota is reached.
+// Its figures are some seconds old.
+func (p Plugin) PoolUsage(ctx context.Context, c *storage.Config, _ []string) (space.Usage, error) {
+	stats, err := p.statistics(ctx, c)
+	s := stats.status()
+	return space.Usage{Kind: space.Ceph, Size: s.Total, Free: s.Available, Compresses: stats.Compressed > 0, IsOwnUnknown: true}, err
+}
+
+// Room leaves the pool's reserve to its guests.
 func (p Plugin) Room(ctx context.Context, c *storage.Config) (space.Room, error) {
-	s, err := p.Status(ctx, c)
-	if err != nil || s.Total == 0 { // a new pool has no statistics yet
+	u, err := p.PoolUsage(ctx, c, nil)
+	if err != nil || u.Size == 0 { // a new pool has no statistics yet
 		return space.Room{}, err
 	}
-	room := space.Room{IsKnown: true, Free: s.Available}
+	room := u.Room()
 	name, _ := pool(c)
 	all, err := ask[[]poolDetail](ctx, p, c, "ceph", "osd", "pool", "ls", "detail")
 	for _, detail := range all {
@@ -93,7 +101,7 @@ func (p Plugin) Room(ctx context.Context, c *storage.Config) (space.Room, error)
 		}
 		room.Compresses = cmp.Or(detail.Options.Compression, "none") != "none"
 		if detail.Quota > 0 {
-			room.Note = fmt.Sprintf("the pool has a quota of %d MiB", detail.Quota>>20)
+			room.Note += fmt.Sprintf("; it has a quota of %d MiB", detail.Quota>>20)
 		}
 	}
 	return room, err

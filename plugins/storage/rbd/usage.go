@@ -14,16 +14,33 @@ import (
 type usage struct {
 	Pools []struct {
 		Name  string
-		Stats struct {
-			Stored    int64
-			Available int64 `json:"max_avail"`
-			Quota     int64 `json:"quota_bytes"`
-		}
+		Stats statistics
 	}
 }
 
+// statistics are those of a pool, in bytes.
+type statistics struct {
+	Stored     int64
+	Available  int64 `json:"max_avail"`
+	Quota      int64 `json:"quota_bytes"`
+	Compressed int64 `json:"compress_under_bytes"`
+}
+
+func (s statistics) status() storage.Status {
+	available := s.Available
+	if s.Quota > 0 {
+		available = min(available, max(s.Quota-s.Stored, 0))
+	}
+	return storage.Status{Total: s.Stored + available, Used: s.Stored, Available: available}
+}
+
 // Status asks how full the pool is, which its quota may decide.
-func (p Plugin) Status(ctx context.Context, c *storage.Config) (s storage.Status, err error) {
+func (p Plugin) Status(ctx context.Context, c *storage.Config) (storage.Status, error) {
+	s, err := p.statistics(ctx, c)
+	return s.status(), err
+}
+
+func (p Plugin) statistics(ctx context.Context, c *storage.Config) (s statistics, err error) {
 	var said usage
 	if ceph := p.access(c).connection(); ceph != nil {
 		said, err = client.Query[usage](ctx, ceph, "df", client.Args{"detail": "detail"})
@@ -39,12 +56,7 @@ func (p Plugin) Status(ctx context.Context, c *storage.Config) (s storage.Status
 	}
 	for _, pool := range said.Pools {
 		if pool.Name == name {
-			s.Used, s.Available = pool.Stats.Stored, pool.Stats.Available
-			if pool.Stats.Quota > 0 {
-				s.Available = min(s.Available, max(pool.Stats.Quota-s.Used, 0))
-			}
-			s.Total = s.Used + s.Available
-			return s, nil
+			return pool.Stats, nil
 		}
 	}
 	return s, fmt.Errorf("no such pool '%s'", name)

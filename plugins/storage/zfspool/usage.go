@@ -41,7 +41,7 @@ func (p Plugin) countedUsage(ctx context.Context, c *storage.Config, own []strin
 	}
 	for _, i := range infos {
 		if slices.Contains(own, i.Name) || slices.Contains(own, path.Base(i.Name)) {
-			u.Own, u.OwnSize = u.Own+i.Used, u.OwnSize+i.Size
+			u.Own += i.Used
 		}
 	}
 	return u, err

@@ -174,10 +174,12 @@ func (p Plugin) Usage(ctx context.Context, c *storage.Config) (s storage.Status,
 	return s, nil
 }
 
-// Room says that a zvol reserves its size, unless the storage is sparse.
+// Room leaves the reserve free, and says that a zvol reserves its size, unless the storage is sparse.
 func (p Plugin) Room(ctx context.Context, c *storage.Config) (space.Room, error) {
 	s, err := p.Usage(ctx, c)
-	return space.Room{IsKnown: true, Free: s.Available, FillsDisks: !c.Bool("sparse"), Compresses: true}, err
+	room := space.Usage{Size: s.Total, Free: s.Available, Compresses: true}.Room()
+	room.FillsDisks = !c.Bool("sparse")
+	return room, err
 }
 
 // number reads what ZFS prints, "-" and "none" where something does not apply.

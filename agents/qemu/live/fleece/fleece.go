@@ -19,6 +19,7 @@ import (
 
 	"etcpve/agents/kit/wait"
 	"etcpve/agents/qemu/verbs/blockjob"
+	"etcpve/agents/storage/space"
 )
 
 // A Disk is one that a QEMU has open.
@@ -128,7 +129,7 @@ func (m Moment) layers(ctx context.Context, d *Disk) error {
 	kept := m.prefix() + "k-" + d.Key
 	var err error
 	if d.Fleecing == nil {
-		err = m.Layer(ctx, kept, d.source, d.Size)
+		err = m.keepInFile(ctx, kept, d)
 	} else {
 		// Through the page cache, a write that a full pool fails would be lost without an error.
 		err = m.addImage(ctx, kept, d.source, d.Fleecing, true, false)
@@ -137,6 +138,22 @@ func (m Moment) layers(ctx context.Context, d *Disk) error {
 		return err
 	}
 	return m.layer(ctx, m.Shown(d.Key), kept, d.Size, true)
+}
+
+// keepInFile puts a temporary file on a disk. A backup ends before that file fills its file system.
+func (m Moment) keepInFile(ctx context.Context, name string, d *Disk) error {
+	if m.ForReplication {
+		return m.Layer(ctx, name, d.source, d.Size)
+	}
+	path, err := m.CreateTemp(d.Size)
+	if err != nil {
+		return err
+	}
+	defer os.Remove(path)
+	if err := m.addImage(ctx, name, d.source, map[string]any{"driver": "file", "filename": path}, false, false); err != nil {
+		return err
+	}
+	return space.WatchTemporary(ctx, path, m.Remedy())
 }
 
 // Begin keeps prepared disks as they are when it returns, all of the same moment.

@@ -143,6 +143,9 @@ type collection struct {
 	// that margin, a step of the clock would make access times unsafe to go by.
 	needed *index.Known
 
+	// isForDiscard has mark only fill needed, and take every recent unfinished snapshot for one that is being written.
+	isForDiscard bool
+
 	parents []fs.FileInfo // the directories that are being marked, by which a loop of links is noticed
 
 	group string // whose chunks are marked
@@ -214,10 +217,11 @@ func (c *collection) writer(dir string) error {
 		return err
 	}
 	f, err := lock(dir, unix.LOCK_SH)
+	isLocked := errors.Is(err, datastore.ErrBusy)
 	if err == nil {
-		return f.Close() // a crash has left it
+		err = f.Close()
 	}
-	if !errors.Is(err, datastore.ErrBusy) {
+	if err != nil && !isLocked {
 		return err
 	}
 	var info unix.Statx_t
@@ -227,6 +231,10 @@ func (c *collection) writer(dir string) error {
 	since := time.Unix(info.Mtime.Sec, 0)
 	if info.Mask&unix.STATX_BTIME != 0 {
 		since = time.Unix(info.Btime.Sec, 0)
+	}
+	mayRunElsewhere := c.isForDiscard && time.Since(since) < grace // not all shares show the locks of other nodes
+	if !isLocked && !mayRunElsewhere {
+		return nil // a crash has left it
 	}
 	for _, t := range []time.Time{since, nameTime(dir)} {
 		if t.Before(c.oldest) {
@@ -252,6 +260,9 @@ func (c *collection) markIndex(path string) error {
 	i, err := index.Open(f)
 	if err != nil {
 		return fmt.Errorf("%s: %w: remove the backup", path, err)
+	}
+	if c.isForDiscard {
+		return c.needed.AddAll(i)
 	}
 	if c.needed != nil {
 		if err := c.needed.AddAll(i); err != nil {
@@ -307,7 +318,7 @@ func (c *collection) sweep(began, since time.Time) error {
 		dir := chunkDir(c.store.dir, n)
 		entries, err := os.ReadDir(dir)
 		if errors.Is(err, fs.ErrNotExist) {
-			if err = makeDir(dir); backend.IsUnwritable(err) {
+			if err = makeSpareDir(dir); backend.IsUnwritable(err) {
 				continue // a full datastore needs the sweep most
 			}
 		}

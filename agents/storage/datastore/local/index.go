@@ -69,7 +69,7 @@ func (w *session) Index(ctx context.Context, name string, size int64, reuse *dat
 
 // Chunk stores a chunk unless it is there.
 func (i *indexing) Chunk(_ context.Context, digest datastore.Digest, _ int, encoded []byte) error {
-	err := i.session.store.insert(digest, encoded)
+	err := i.session.store.insert(digest, encoded, &i.session.added)
 	if _, gone := os.Stat(i.session.dir); errors.Is(gone, fs.ErrNotExist) { // the chunk may lie below the mount point
 		return fmt.Errorf("%s has disappeared during the backup; check that its disk or share is mounted", i.session.dir)
 	}
@@ -91,7 +91,7 @@ func (i *indexing) Close(_ context.Context, size int64, checksum datastore.Diges
 // Nobody without the key can check the digest of an encrypted chunk, so a client may claim
 // any. Such a chunk never stands in for a plain one: its sender could otherwise read the plain
 // chunk of another user, or spoil the backups that need it later.
-func (s Store) insert(digest datastore.Digest, encoded []byte) error {
+func (s Store) insert(digest datastore.Digest, encoded []byte, added *additions) error {
 	path := s.chunk(digest)
 	found, err := os.ReadFile(path) // after a power cut, a file may have its size and not its content
 	if err == nil && (bytes.Equal(found, encoded) || blob.Check(found, digest, 0) == nil) {
@@ -107,10 +107,19 @@ func (s Store) insert(digest datastore.Digest, encoded []byte) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	isNew := errors.Is(err, fs.ErrNotExist)
+	release, err := added.claimSpace(s.dir, len(encoded))
+	defer release()
+	if err != nil {
+		return err
+	}
 	if err = publish(path, uncached(encoded)); errors.Is(err, fs.ErrNotExist) {
 		if err = makeDir(filepath.Dir(path)); err == nil {
 			err = publish(path, uncached(encoded))
 		}
+	}
+	if err == nil && isNew {
+		added.note(digest, path)
 	}
 	return err
 }
@@ -141,7 +150,7 @@ func (s Store) confirmChunks(ctx context.Context, i *index.Index) error {
 
 // PutChunk stores a chunk that a finished snapshot has lost.
 func (s Store) PutChunk(_ context.Context, digest datastore.Digest, encoded []byte) error {
-	return s.insert(digest, encoded)
+	return s.insert(digest, encoded, new(additions))
 }
 
 // touch says that a chunk is used. Garbage collection goes by the time of the last access,

@@ -26,6 +26,7 @@ type session struct {
 	locks    []*os.File // the group's, the snapshot's, that of the one before, the store's
 	manifest []byte     // kept back until the end
 	indexes  indexFiles // of the last snapshot
+	added    additions
 	ended    bool
 
 	baseName  datastore.Snapshot // the last snapshot
@@ -210,9 +211,30 @@ func (w *session) Finish(context.Context) error {
 	return flush(w.dir, unix.Fsync)
 }
 
-// Abort removes the snapshot unless it is finished. Its chunks stay for the next attempt,
-// or until they are garbage.
-func (w *session) Abort(context.Context) error {
+// Abort removes the snapshot unless it is finished. Its chunks stay for the next attempt, or until
+// they are garbage, unless they have filled the datastore.
+func (w *session) Abort(ctx context.Context) error {
+	if w.added.hasLackedSpace.Load() {
+		return w.Discard(ctx)
+	}
+	return w.removeSnapshot()
+}
+
+// Discard is Abort, but always frees the space of the chunks that only this snapshot has used.
+func (w *session) Discard(ctx context.Context) error {
+	if w.ended {
+		return nil
+	}
+	if err := w.removeSnapshot(); err != nil {
+		return err
+	}
+	if err := w.store.removeAdded(ctx, &w.added); err != nil {
+		return fmt.Errorf("the chunks of the failed backup stay until a garbage collection: %w", err)
+	}
+	return nil
+}
+
+func (w *session) removeSnapshot() error {
 	if w.ended {
 		return nil
 	}

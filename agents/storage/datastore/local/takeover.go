@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"etcpve/agents/kit/reserve"
 )
 
 // Proxmox Backup Server takes over a directory only if it has exactly these modes, and all
@@ -40,12 +42,21 @@ func Complete(ctx context.Context, dir string) error {
 	}
 	for n := 0; n < chunkDirs && ctx.Err() == nil; n++ {
 		if path := chunkDir(dir, n); !there[filepath.Base(path)] {
-			if err := makeDir(path); err != nil {
+			if err := makeSpareDir(path); err != nil {
 				return err
 			}
 		}
 	}
 	return nil
+}
+
+// makeSpareDir makes a chunk directory that no backup needs yet, unless the file system is down to its
+// reserve. On ext4, all of them take 256 MiB.
+func makeSpareDir(path string) error {
+	if err := reserve.Check(filepath.Dir(path), block); err != nil {
+		return err
+	}
+	return makeDir(path)
 }
 
 // hasLastChunkDirs reports whether the directories that are made last exist. A backup makes
