@@ -191,7 +191,7 @@ func (s *session) create(ctx context.Context, at *slot) error {
 	if err != nil {
 		return err
 	}
-	r := storage.Request{VMID: s.guest.VMID, Format: "raw", Bytes: at.Size, Chosen: func(name string) error { return s.claim(ctx, at.Key, at.Storage+":"+name) }}
+	r := storage.Request{VMID: s.guest.VMID, Format: "raw", Bytes: at.Size, IsOverwritten: true, Chosen: func(name string) error { return s.claim(ctx, at.Key, at.Storage+":"+name) }}
 	if formats, _ := catalog.Formats(config); slices.Contains(formats, at.Format) {
 		r.Format = at.Format
 	}

@@ -308,6 +308,12 @@ type Request struct {
 	Name   string // "" for the next free one
 	Bytes  int64
 
+	// IsOverwritten promises that a guest sees only what the caller has written, zeros too, and that the
+	// volume is removed if that fails, also after a crash. Thick LVM then need not zero it.
+	IsOverwritten bool
+	// Printf announces a long wait. It may be nil.
+	Printf func(format string, args ...any)
+
 	Reserved []string // file names whose numbers are not free, though the storage may lack them
 
 	// Chosen learns the volume's name before it is made, so that after a crash it

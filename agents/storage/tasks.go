@@ -45,7 +45,7 @@ func (c Catalog) Handlers() map[string]task.Handler {
 			if err != nil {
 				return err
 			}
-			id, err := c.AllocUnattached(ctx, r.Params[KeyPlace], Request{VMID: uint32(owner), Name: r.Params[KeyName], Format: r.Params[KeyFormat], Bytes: bytes})
+			id, err := c.AllocUnattached(ctx, r.Params[KeyPlace], Request{VMID: uint32(owner), Name: r.Params[KeyName], Format: r.Params[KeyFormat], Bytes: bytes, Printf: log.Printf})
 			if err != nil {
 				return err
 			}

@@ -34,7 +34,7 @@ const BegunKey = "begun"
 
 // Alloc makes a volume. Its name is in the file of the task before it is there.
 func (j Job) Alloc(ctx context.Context, storageID string, r storage.Request) (string, error) {
-	r.Chosen = j.claim(ctx, made, storageID)
+	r.Chosen, r.Printf = j.claim(ctx, made, storageID), j.Log.Printf
 	volume, err := j.Catalog.Alloc(ctx, storageID, r)
 	if err != nil {
 		return "", err

@@ -227,7 +227,7 @@ func (j Job) FillFrom(ctx context.Context, vmid uint32, w *Wish, storageID strin
 }
 
 func (j Job) importRequest(ctx context.Context, vmid uint32, w *Wish, storageID string, bytes int64) storage.Request {
-	return storage.Request{VMID: vmid, Format: w.Options["format"], Bytes: bytes, Reserved: j.ReservedNames(ctx, vmid, storageID, "")}
+	return storage.Request{VMID: vmid, Format: w.Options["format"], Bytes: bytes, IsOverwritten: true, Reserved: j.ReservedNames(ctx, vmid, storageID, "")}
 }
 
 // RequestedBytes returns the size of a volume that is asked for in GiB: whole KiB for a VM, and
@@ -288,6 +288,8 @@ func (j Job) CopyRequest(ctx context.Context, vmid uint32, storageID string, v g
 		return r, 0, err
 	}
 	r = storage.Request{VMID: vmid, Format: j.FormatFor(vmid, storageID, &v, bytes), Bytes: bytes, Reserved: j.ReservedNames(ctx, vmid, storageID, "")}
+	_, copiesFiles := j.Guest.(Copier)
+	r.IsOverwritten = !copiesFiles
 	from, err := j.Catalog.Format(v.Volume)
 	// In another format the guest would see the padding too.
 	if p, ok := j.Guest.(Padder); ok && from == "raw" && r.Format != "" && r.Format != "raw" {

@@ -105,7 +105,7 @@ func (s *session) blank(ctx context.Context, q Request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	r := storage.Request{VMID: s.VMID, Bytes: q.Bytes, Chosen: func(name string) error {
+	r := storage.Request{VMID: s.VMID, Bytes: q.Bytes, IsOverwritten: true, Chosen: func(name string) error {
 		return s.claim(storage.ID{Storage: q.Storage, Name: name})
 	}}
 	if _, err := plugin.Parse(fmt.Sprintf("%d/vm-%d-disk-0.%s", s.VMID, s.VMID, q.Format)); err == nil {

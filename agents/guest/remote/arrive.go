@@ -142,7 +142,7 @@ func (s *session) disk(ctx context.Context, c command) (reply, error) {
 	if err != nil {
 		return reply{}, fmt.Errorf("drive: %w", err)
 	}
-	r := storage.Request{VMID: s.VMID, Bytes: bytes}
+	r := storage.Request{VMID: s.VMID, Bytes: bytes, IsOverwritten: true}
 	if _, err := plugin.Parse(fmt.Sprintf("%d/vm-%d-disk-0.%s", s.VMID, s.VMID, c.Format)); err == nil {
 		r.Format = c.Format
 	}

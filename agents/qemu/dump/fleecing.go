@@ -35,7 +35,7 @@ func (w *work) allocFleecing(ctx context.Context) {
 
 // newFleecingVolume returns QEMU's node for a new volume that holds an empty image of a disk's size in bytes.
 func (w *work) newFleecingVolume(ctx context.Context, size int64) (map[string]any, error) {
-	r := storage.Request{VMID: w.VMID, Format: "raw", Bytes: fleece.FullSize(size)}
+	r := storage.Request{VMID: w.VMID, Format: "raw", Bytes: fleece.FullSize(size), IsOverwritten: true} // its image shows only what was written
 	header := func(context.Context) (int64, error) { return fleece.FullSize(0), nil }
 	if err := w.CheckSpace(ctx, w.VMID, capacity.Need{Storage: w.how.Fleecing, Size: r.Bytes, Count: header}); err != nil {
 		return nil, err

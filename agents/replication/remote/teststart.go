@@ -101,7 +101,7 @@ func (s side) cloneDrive(ctx context.Context, settings *guest.Section, v guest.V
 	if err != nil {
 		return err
 	}
-	r := storage.Request{VMID: newID, Bytes: bytes, Format: "raw"}
+	r := storage.Request{VMID: newID, Bytes: bytes, Format: "raw", IsOverwritten: true}
 	if s.Kind == layout.QEMU {
 		r.Format = s.FormatFor(newID, id, &v, bytes)
 	}

@@ -43,6 +43,7 @@ const (
 // RunReal tests the rules that need real data: those for copies, and for a storage that is full.
 func RunReal(t *testing.T, r Real) {
 	t.Run("CopiesKeepContentAndHoles", func(t *testing.T) { r.open(t).copies() })
+	t.Run("NewSpaceShowsNoOldData", func(t *testing.T) { r.open(t).zeroes() })
 	t.Run("WhatDoesNotFitIsRefused", func(t *testing.T) { r.open(t).refuses() })
 	t.Run("AFullStorageCanBeEmptied", func(t *testing.T) { r.open(t).empties() })
 }
@@ -229,6 +230,18 @@ func (s scene) copies() {
 	s.expectVolumes(0)
 }
 
+// zeroes creates and grows a volume in the space of a deleted one.
+func (s scene) zeroes() {
+	s.free(s.mustCopy(s.image(diskSize, diskSize, 0), "", 100))
+	made, err := s.storages.Alloc(s.Context(), subject, storage.Request{VMID: 101, Bytes: 1 << 20})
+	s.must(err)
+	empty := s.image(diskSize, 0, 0)
+	s.expectContent("a new volume", made.String(), empty)
+	s.must(s.storages.Resize(s.Context(), made.String(), diskSize))
+	s.expectContent("a grown volume", made.String(), empty)
+	s.free(made.String())
+}
+
 func (s scene) room() space.Room {
 	room, err := s.storages.Room(s.Context(), subject, 100)
 	if err != nil || !room.IsKnown || room.Free > 256<<20 {
@@ -335,9 +348,7 @@ func (s scene) empties() {
 	s.free(spare)
 	undo()
 	beside.stop()
-	if !s.room().IsThick { // there, the part that a resize adds has old data
-		s.expectContent("after the verbs", disk, source)
-	}
+	s.expectContent("after the verbs", disk, source)
 	s.free(disk)
 	again := s.mustCopy(source, "", 100)
 	s.expectContent("after the storage was emptied", again, source)

@@ -63,9 +63,9 @@ func (l logical) isOutOfSpace() bool {
 }
 
 // tagged reports whether the tag of guests' volumes is on a volume.
-func (l logical) tagged(vmid uint32) bool {
-	return slices.Contains(strings.Split(l.Tags, ","), tag(vmid))
-}
+func (l logical) tagged(vmid uint32) bool { return l.hasTag(tag(vmid)) }
+
+func (l logical) hasTag(tag string) bool { return slices.Contains(strings.Split(l.Tags, ","), tag) }
 
 func tag(vmid uint32) string { return fmt.Sprintf("pve-vm-%d", vmid) }
 
@@ -102,6 +102,10 @@ func (t tools) volume(ctx context.Context, group, name string) (logical, error) 
 	if err != nil {
 		return logical{}, err
 	}
+	return find(all, group, name)
+}
+
+func find(all []logical, group, name string) (logical, error) {
 	if i := slices.IndexFunc(all, func(l logical) bool { return l.Name == name }); i >= 0 {
 		return all[i], nil
 	}

@@ -16,12 +16,15 @@ func (p LVM) ActivateVolume(ctx context.Context, c *storage.Config, v storage.Vo
 	if _, err := p.Path(c, v, snapshot); err != nil {
 		return err
 	}
-	files, err := p.files(ctx, c, v)
+	all, err := p.volumes(ctx, c.Value("vgname"))
+	if err == nil {
+		err = checkFinished(all, v.File)
+	}
 	if err != nil {
 		return err
 	}
-	for _, file := range files {
-		if err := p.activate(ctx, c.Value("vgname"), file); err != nil {
+	for _, file := range filesOf(v, all) {
+		if err := p.activate(ctx, all, c.Value("vgname"), file); err != nil {
 			return err
 		}
 	}
@@ -30,12 +33,8 @@ func (p LVM) ActivateVolume(ctx context.Context, c *storage.Config, v storage.Vo
 
 // activate does not trust a device that is there. Another node may have changed the size of its volume,
 // or removed that and made one of the same name: then the device leads to space that may be another guest's.
-func (p LVM) activate(ctx context.Context, vg, file string) error {
+func (p LVM) activate(ctx context.Context, all []logical, vg, file string) error {
 	if p.hasDevice(vg, file) {
-		all, err := p.volumes(ctx, vg)
-		if err != nil {
-			return err
-		}
 		if slices.ContainsFunc(all, func(l logical) bool { return l.Name == file && l.active() }) {
 			return p.do(ctx, "lvchange", "--refresh", vg+"/"+file)
 		}

@@ -113,8 +113,17 @@ func (p LVM) List(ctx context.Context, c *storage.Config, q storage.Query) ([]st
 	})
 }
 
-// Alloc creates a volume.
+// Alloc creates a volume that shows no old data.
 func (p LVM) Alloc(ctx context.Context, c *storage.Config, r storage.Request) (string, error) {
+	name, err := p.create(ctx, c, r)
+	if err != nil {
+		return "", err
+	}
+	return name, p.markFinished(ctx, c, name)
+}
+
+// create is Alloc, but leaves the volume unfinished.
+func (p LVM) create(ctx context.Context, c *storage.Config, r storage.Request) (string, error) {
 	if err := onlyRaw(r.Format); err != nil {
 		return "", err
 	}
@@ -136,15 +145,24 @@ func (p LVM) Alloc(ctx context.Context, c *storage.Config, r storage.Request) (s
 	if err != nil {
 		return "", err
 	}
-	if err := p.dropStale(ctx, vg, name); err != nil {
+	if err := p.lvcreate(ctx, c, name, r.Bytes, "--addtag", tag(r.VMID), "--addtag", unfinishedTag); err != nil {
 		return "", err
 	}
+	return name, p.zeroNew(ctx, c, name, r)
+}
+
+// lvcreate makes an active logical volume.
+func (p LVM) lvcreate(ctx context.Context, c *storage.Config, name string, bytes int64, options ...string) error {
+	vg := c.Value("vgname")
+	if err := p.dropStale(ctx, vg, name); err != nil {
+		return err
+	}
 	// Old signatures on the space would be found by whoever looks for disks.
-	argv := []string{"lvcreate", "-aly", "-Wy", "--yes", "--size", kib(r.Bytes), "--name", name, "--addtag", tag(r.VMID)}
+	argv := append([]string{"lvcreate", "-aly", "-Wy", "--yes", "--size", kib(bytes), "--name", name}, options...)
 	if c.Shared() { // or each node that starts would get a device for it
 		argv = append(argv, "--setautoactivation", "n")
 	}
-	return name, p.do(ctx, append(argv, vg)...)
+	return p.do(ctx, append(argv, vg)...)
 }
 
 func kib(bytes int64) string { return strconv.FormatInt(block.KiB(bytes), 10) + "k" }
@@ -158,7 +176,7 @@ func onlyRaw(format string) error {
 
 // Free removes a volume, with its content if the storage asks for that.
 func (p LVM) Free(ctx context.Context, c *storage.Config, v storage.Volume) error {
-	if _, err := p.volume(ctx, c.Value("vgname"), v.File); err != nil {
+	if _, err := p.withoutGrowth(ctx, c, v.File); err != nil {
 		return err
 	}
 	files, err := p.files(ctx, c, v)
@@ -176,7 +194,7 @@ func (p LVM) Free(ctx context.Context, c *storage.Config, v storage.Volume) erro
 func (p LVM) discard(ctx context.Context, c *storage.Config, file string) error {
 	vg := c.Value("vgname")
 	if !c.Bool("saferemove") {
-		return p.do(ctx, "lvremove", "-f", vg+"/"+file)
+		return p.remove(ctx, c, file)
 	}
 	// Under a name that is no guest's, a removal that is cut short is seen, and
 	// the name is free at once.
@@ -190,20 +208,16 @@ func (p LVM) discard(ctx context.Context, c *storage.Config, file string) error 
 	if err := storage.WithoutLock(ctx, func() error { return p.do(ctx, wipe(c, device(c, doomed))...) }); err != nil {
 		return err
 	}
-	return p.do(ctx, "lvremove", "-f", vg+"/"+doomed)
+	return p.remove(ctx, c, doomed)
 }
 
 // wipe is the command that overwrites a device with zeros, step by step and no
 // faster than the storage allows.
 func wipe(c *storage.Config, path string) []string {
-	step := c.Value("saferemove-stepsize")
-	if step == "" {
-		step = "32"
-	}
 	if limit := c.Value("saferemove_throughput"); limit != "" {
 		return []string{"cstream", "-i", "/dev/zero", "-o", path, "-T", "10", "-v", "1", "-b", "1048576", "-t", limit}
 	}
-	return []string{"blkdiscard", "--zeroout", "--step", step + "M", path}
+	return zeroOut(c, path, 0)
 }
 
 // Rename gives a volume to a guest.
@@ -236,5 +250,8 @@ func (p LVM) Import(ctx context.Context, c *storage.Config, v storage.Volume, s 
 	if !slices.Contains(p.Streams(c, v, s), s.Format) {
 		return fmt.Errorf("cannot import format %s into volume '%s'", s.Format, v.Name)
 	}
-	return block.Import(ctx, p.run, p, c, v, false, from)
+	if err := block.Import(ctx, p.run, importer{p}, c, v, false, from); err != nil {
+		return err
+	}
+	return p.markFinished(ctx, c, v.File)
 }

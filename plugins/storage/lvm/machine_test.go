@@ -1,6 +1,7 @@
 package lvm_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -22,15 +23,20 @@ type machine struct {
 	mu  sync.Mutex // guards lvs
 	lvs []*lv
 	vg  string
+
+	zeroed  []bool       // of each extent that was ever allocated; all others hold old data
+	zeroing func() error // is called before extents are zeroed; may be nil
 }
 
 // An lv is a logical volume. Size is in bytes.
 type lv struct {
 	name, pool, origin string
+	layout             string // "" for linear
 	size               int64
 	readOnly, active   bool
 	tags               []string
 	content            byte
+	extents            []int // of a thick volume
 }
 
 // groupSize is the size of the volume group, in bytes.
@@ -42,12 +48,12 @@ func newMachine(vg string) *machine {
 
 // args takes a command's words apart. Options that take a value are named.
 func args(argv []string) (options map[string]string, rest []string) {
-	valued := "--size --virtualsize --name --addtag --deltag --thinpool --snapshot --permission --setactivationskip --config --options --reportformat --units"
+	valued := "--size --virtualsize --name --addtag --deltag --thinpool --snapshot --permission --setactivationskip --config --options --reportformat --units --step --offset --setautoactivation"
 	options = map[string]string{}
 	for i := 1; i < len(argv); i++ {
 		switch word := argv[i]; {
 		case slices.Contains(strings.Fields(valued), word):
-			options[word] = argv[i+1]
+			options[word] = strings.TrimSpace(options[word] + " " + argv[i+1])
 			i++
 		case strings.HasPrefix(word, "-"):
 			options[word] = ""
@@ -59,12 +65,17 @@ func args(argv []string) (options map[string]string, rest []string) {
 }
 
 func (m *machine) Run(_ context.Context, c host.Command) ([]byte, error) {
+	if c.Argv[0] == "blkdiscard" && m.zeroing != nil {
+		if err := m.zeroing(); err != nil {
+			return nil, err
+		}
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	options, rest := args(c.Argv)
 	work := map[string]func(map[string]string, []string) ([]byte, error){
 		"vgs": m.vgs, "lvs": m.list, "lvcreate": m.create, "lvremove": m.remove, "lvrename": m.rename,
-		"lvchange": m.change, "lvextend": m.extend, "vgchange": m.deactivate,
+		"lvchange": m.change, "lvextend": m.extend, "vgchange": m.ignore, "blkdiscard": m.zero, "sync": m.ignore,
 	}[c.Argv[0]]
 	switch {
 	case work != nil:
@@ -100,7 +111,10 @@ func (m *machine) vgs(_ map[string]string, rest []string) ([]byte, error) {
 	return fmt.Appendf(nil, `{"report":[{"vg":[{"vg_name":"%s","vg_size":"%d","vg_free":"%d"}]}]}`, m.vg, int64(groupSize), free), nil
 }
 
-func (m *machine) list(map[string]string, []string) ([]byte, error) {
+func (m *machine) list(options map[string]string, rest []string) ([]byte, error) {
+	if strings.Contains(options["--options"], "seg_pe_ranges") {
+		return m.segments(rest[0])
+	}
 	rows := []map[string]string{}
 	for _, l := range m.lvs {
 		attr := []byte("-wi-------")
@@ -122,13 +136,14 @@ func (m *machine) list(map[string]string, []string) ([]byte, error) {
 	return json.Marshal(map[string]any{"report": []any{map[string]any{"lv": rows}}})
 }
 
+const extent = 4 << 20
+
 // extents rounds a size in KiB up to whole extents of 4 MiB, as LVM does.
 func extents(text string) int64 {
 	n, err := strconv.ParseInt(strings.TrimSuffix(text, "k"), 10, 64)
 	if err != nil {
 		return 0
 	}
-	const extent = 4 << 20
 	return (n<<10 + extent - 1) / extent * extent
 }
 
@@ -148,6 +163,7 @@ func (m *machine) create(options map[string]string, _ []string) ([]byte, error) 
 		l.size, l.pool = extents(options["--virtualsize"]), "pool"
 	default:
 		l.size = extents(options["--size"])
+		l.extents = m.allocate(l.size)
 	}
 	if l.size == 0 {
 		return fail("Missing size")
@@ -197,6 +213,8 @@ func (m *machine) change(options map[string]string, rest []string) ([]byte, erro
 			l.active = false
 		case "-pr":
 			l.readOnly = true
+		case "--deltag":
+			l.tags = slices.DeleteFunc(l.tags, func(tag string) bool { return tag == options[option] })
 		}
 	}
 	return nil, nil
@@ -207,11 +225,62 @@ func (m *machine) extend(options map[string]string, rest []string) ([]byte, erro
 	if l == nil || extents(options["--size"]) <= l.size {
 		return fail("New size not larger than existing size")
 	}
-	l.size = extents(options["--size"])
+	added := extents(options["--size"]) - l.size
+	l.size += added
+	if len(rest) == 1 {
+		l.extents = append(l.extents, m.allocate(added)...)
+		return nil, nil
+	}
+	var first, last int
+	if _, err := fmt.Sscanf(rest[1], "/dev/sdb:%d-%d", &first, &last); err != nil || int64(last-first+1)*extent < added {
+		return fail("Insufficient free space in %q", rest[1:])
+	}
+	for e := first; e <= last; e++ {
+		l.extents = append(l.extents, e)
+	}
 	return nil, nil
 }
 
-func (m *machine) deactivate(map[string]string, []string) ([]byte, error) { return nil, nil }
+// allocate returns new extents for some bytes.
+func (m *machine) allocate(bytes int64) (extents []int) {
+	for range bytes / extent {
+		extents, m.zeroed = append(extents, len(m.zeroed)), append(m.zeroed, false)
+	}
+	return extents
+}
+
+func (m *machine) zero(options map[string]string, rest []string) ([]byte, error) {
+	l := m.find(rest[0])
+	if l == nil || !l.active {
+		return fail("cannot open %s", rest[0])
+	}
+	offset, _ := strconv.ParseInt(options["--offset"], 10, 64)
+	for _, e := range l.extents[(offset+extent-1)/extent:] {
+		m.zeroed[e] = true
+	}
+	return nil, nil
+}
+
+// oldData returns how many bytes of a volume were never zeroed.
+func (m *machine) oldData(name string) (bytes int64) {
+	for _, e := range m.find(name).extents {
+		if !m.zeroed[e] {
+			bytes += extent
+		}
+	}
+	return bytes
+}
+
+func (m *machine) segments(name string) ([]byte, error) {
+	l := m.find(name)
+	ranges := "/dev/sdb:0-0"
+	if len(l.extents) > 0 {
+		ranges = fmt.Sprintf("/dev/sdb:%d-%d", l.extents[0], l.extents[len(l.extents)-1])
+	}
+	return fmt.Appendf(nil, `{"report":[{"lv":[{"segtype":%q,"seg_pe_ranges":%q}]}]}`, cmp.Or(l.layout, "linear"), ranges), nil
+}
+
+func (m *machine) ignore(map[string]string, []string) ([]byte, error) { return nil, nil }
 
 // dd copies the one byte that the content of a volume is here, as often as the
 // volume is long.

@@ -24,17 +24,22 @@ const packed = ".qcow2"
 
 // files returns the logical volumes that a volume consists of, itself first.
 func (p LVM) files(ctx context.Context, c *storage.Config, v storage.Volume) ([]string, error) {
-	files := []string{v.File}
 	if v.Format != "qcow2" {
-		return files, nil
+		return []string{v.File}, nil
 	}
 	all, err := p.volumes(ctx, c.Value("vgname"))
+	return filesOf(v, all), err
+}
+
+// filesOf is files, given all logical volumes.
+func filesOf(v storage.Volume, all []logical) []string {
+	files := []string{v.File}
 	for _, l := range all {
-		if strings.HasPrefix(l.Name, "snap_"+strings.TrimSuffix(v.File, packed)+"_") && strings.HasSuffix(l.Name, packed) {
+		if v.Format == "qcow2" && strings.HasPrefix(l.Name, "snap_"+strings.TrimSuffix(v.File, packed)+"_") && strings.HasSuffix(l.Name, packed) {
 			files = append(files, l.Name)
 		}
 	}
-	return files, err
+	return files
 }
 
 // Size returns the size of a volume in bytes, as a guest sees it.
@@ -65,5 +70,15 @@ func (p LVM) Resize(ctx context.Context, c *storage.Config, v storage.Volume, by
 	if v.Format == "qcow2" {
 		return fmt.Errorf("resizing qcow2 images on LVM is %w", storage.ErrUnsupported)
 	}
-	return p.tools.Resize(ctx, c, v, bytes)
+	l, err := p.withoutGrowth(ctx, c, v.File)
+	if err == nil {
+		err = v.Grows(number(l.Size), bytes)
+	}
+	if err != nil {
+		return err
+	}
+	if bytes <= number(l.Size) {
+		return nil
+	}
+	return p.grow(ctx, c, v.File, number(l.Size), bytes)
 }

@@ -227,7 +227,7 @@ func AllocState(ctx context.Context, catalog storage.Catalog, alloc Allocator, c
 		file += ".raw"
 	}
 	memory := int64(guest.Memory(c.Kind, c.Main)) << 20
-	return alloc(ctx, id, storage.Request{VMID: c.VMID, Format: "raw", Name: file, Bytes: 2*memory + stateOverhead})
+	return alloc(ctx, id, storage.Request{VMID: c.VMID, Format: "raw", Name: file, Bytes: 2*memory + stateOverhead, IsOverwritten: true}) // only what was written is read
 }
 
 // StateStorage chooses where the state of a machine goes: where the

@@ -73,8 +73,8 @@ func (j Work) standOn(ctx context.Context, s *source) error {
 	text, volumes := files.Config, map[string]string{}
 	for _, d := range guest.BackupDrives(text) {
 		disk := s.disks[d.Device]
-		small := d.Key == "efidisk0" || d.Key == "tpmstate0" // which is read before QEMU runs
-		volume, err := j.restoreVolume(ctx, d, disk.Size)
+		small := d.Key == "efidisk0" || d.Key == "tpmstate0"     // which is read before QEMU runs
+		volume, err := j.restoreVolume(ctx, d, disk.Size, false) // it is kept if the restore fails
 		if err == nil {
 			volumes[d.Key] = volume
 			if small {

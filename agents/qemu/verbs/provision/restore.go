@@ -173,7 +173,7 @@ func (j Work) restoreVolumes(ctx context.Context, a *archive, text string) (volu
 	}()
 	for _, d := range guest.BackupDrives(text) {
 		i := slices.IndexFunc(a.Devices, func(device *vma.Device) bool { return device.Name == d.Device })
-		volume, err := j.restoreVolume(ctx, d, a.Devices[i].Size) // makeRoom has found the device
+		volume, err := j.restoreVolume(ctx, d, a.Devices[i].Size, true) // makeRoom has found the device
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", d.Key, err)
 		}
@@ -209,8 +209,8 @@ func (j Work) restoreStorage(d guest.BackupDrive) string {
 	return cmp.Or(j.Text("storage"), d.Storage, "local")
 }
 
-// restoreVolume makes the volume of one drive.
-func (j Work) restoreVolume(ctx context.Context, d guest.BackupDrive, bytes int64) (string, error) {
+// restoreVolume makes the volume of one drive; see storage.Request for isOverwritten.
+func (j Work) restoreVolume(ctx context.Context, d guest.BackupDrive, bytes int64, isOverwritten bool) (string, error) {
 	id := j.restoreStorage(d)
 	s, plugin, err := j.Catalog.Find(id)
 	if err == nil {
@@ -219,7 +219,7 @@ func (j Work) restoreVolume(ctx context.Context, d guest.BackupDrive, bytes int6
 	if err != nil {
 		return "", err
 	}
-	r := storage.Request{VMID: j.VMID, Format: d.Format, Bytes: bytes}
+	r := storage.Request{VMID: j.VMID, Format: d.Format, Bytes: bytes, IsOverwritten: isOverwritten}
 	if _, err := plugin.Parse(fmt.Sprintf("%d/vm-%d-disk-0.%s", j.VMID, j.VMID, r.Format)); err != nil {
 		r.Format = "" // no files there: the storage's only format
 	}
