@@ -52,7 +52,7 @@ func (b Backups) target(ctx context.Context, o options) error {
 	if err != nil {
 		return fmt.Errorf("could not activate storage '%s': %w", o.storage, err)
 	}
-	if err := s.Keeps(storage.Backup); err != nil {
+	if err := cmp.Or(s.Keeps(storage.Backup), b.Catalog.CheckMarker(ctx, s)); err != nil {
 		return err
 	}
 	if err := b.Catalog.CheckResponds(ctx, o.storage+":backup/"+sampleArchive); errors.Is(err, storage.ErrOffline) {

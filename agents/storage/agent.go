@@ -142,7 +142,7 @@ func (a *Agent) Observe(ctx context.Context, _ string, _ Wanted) (map[string]See
 	return seen, nil
 }
 
-// inspect records where an active storage is mounted, and returns a description of its damage, or "".
+// inspect records where an active storage is mounted, marks it if it is a share, and returns a description of its damage, or "".
 func (a *Agent) inspect(ctx context.Context, c *Config) string {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -150,8 +150,15 @@ func (a *Agent) inspect(ctx context.Context, c *Config) string {
 	finder, findsDamage := p.(DamageFinder)
 	text, err := hang.Call(ctx, a.guardOf(c, p), func(ctx context.Context) (string, error) {
 		a.recordHome(c)
-		if !findsDamage {
-			return "", nil
+		if err := a.markIfShare(ctx, c); err != nil {
+			a.Log.Warn("cannot mark the shared directory", "storage", c.ID, "err", err)
+		}
+		reason, err := a.whyMarkerIsMissing(c)
+		if err != nil {
+			return "", err
+		}
+		if reason != "" || !findsDamage {
+			return reason, nil
 		}
 		return finder.Damage(ctx, c)
 	})
@@ -214,7 +221,9 @@ func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	do := p.Deactivate
+	do := func(ctx context.Context, c *Config) error {
+		return errors.Join(p.Deactivate(ctx, c), a.forgetMarker(ctx, c))
+	}
 	if action.Activate {
 		do = func(ctx context.Context, c *Config) error {
 			if err := a.checkHome(c); err != nil {

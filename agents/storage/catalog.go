@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/treefile"
@@ -131,6 +132,11 @@ func (c Catalog) Alloc(ctx context.Context, id string, r Request) (made ID, err 
 	}
 	if err := s.Keeps(s.Content().TypeOfNew(owner.Kind, r.Format, r.Name)); err != nil {
 		return ID{}, err
+	}
+	if isGenerated := guest.IsCloudInit(id + ":" + r.Name); !isGenerated { // a start may have to create that
+		if err := c.CheckMarker(ctx, s); err != nil {
+			return ID{}, err
+		}
 	}
 	r.Chosen, r.Bytes = c.release(s, p, r.Chosen), s.Fit(r.Format, r.Bytes)
 	err = c.locked(ctx, s, func(ctx context.Context) error {

@@ -268,6 +268,9 @@ func (c Catalog) Clone(ctx context.Context, text string, r Request, snapshot str
 		if !at.can("clone", snapshot) {
 			return fmt.Errorf("linked clones are %w", ErrUnsupported)
 		}
+		if err := c.CheckMarker(ctx, at.Config); err != nil {
+			return err
+		}
 		r.Chosen = c.release(at.Config, at.Plugin, r.Chosen)
 		name, err := p.Clone(ctx, at.Config, at.Volume, r, snapshot)
 		made = ID{at.ID.Storage, name}

@@ -41,6 +41,9 @@ func (c Catalog) Export(ctx context.Context, text string, s Stream, to io.Writer
 // there is anything of it.
 func (c Catalog) Import(ctx context.Context, text string, s Stream, rename bool, chosen func(ID) error, from io.Reader) (ID, error) {
 	at, p, err := c.exporter(ctx, text, s)
+	if err == nil {
+		err = c.CheckMarker(ctx, at.Config)
+	}
 	if err != nil {
 		return ID{}, err
 	}

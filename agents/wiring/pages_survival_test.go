@@ -22,6 +22,7 @@ func TestSettingsSurviveTheBrowser(t *testing.T) {
 	v.run("chmod", "755", v.dir, filepath.Dir(v.dir)) // a container's root looks up its own files
 	v.visitLab(2)
 	v.write("storage.cfg", v.read("storage.cfg")+"\ndir: big\n\tpath "+v.dir+"/big\n\tcontent images,rootdir\n\tshared 1\n")
+	v.onNode(1, "pveagent pvesm init big")
 	v.do(browser.EmulateViewport(1280, 720))
 	v.enter(visitorName)
 	v.part("disk options", (*visitor).bringsBackDiskOptions)

@@ -68,6 +68,7 @@ func (v *visitor) visitLab(nodes int) {
 	v.lab = lab.Up(v.TB, nodes, "AGENTS=yes", "BIN="+v.dir)
 	v.tree = v.lab.Path(1, "")
 	v.write("storage.cfg", "dir: local\n\tpath "+v.dir+"/shared\n\tcontent images,iso,rootdir,vztmpl,backup\n\tshared 1\n")
+	v.onNode(1, "pveagent pvesm init local")
 	v.addUser(visitorName, "/", "Administrator")
 	v.open(v.lab.Forward(1, 8006))
 }

@@ -78,6 +78,9 @@ func (d domain) begin(ctx context.Context, c *method.Call, file *section.Documen
 		}
 		return failure(s, err)
 	}
+	if s.HasMarker() {
+		d.markNew(ctx, c, s)
+	}
 	if completer, ok := plugin.(storage.Completer); ok {
 		for key, value := range completer.Complete(ctx, s) {
 			if err := file.Set(id, key, value); err != nil {
@@ -86,6 +89,15 @@ func (d domain) begin(ctx context.Context, c *method.Call, file *section.Documen
 		}
 	}
 	return nil
+}
+
+// markNew writes the marker of a new shared directory. It only warns, because a read-only share is of use too.
+func (d domain) markNew(ctx context.Context, c *method.Call, s *storage.Config) {
+	if err := d.CheckMarker(ctx, s); err != nil { // another storage has the same path
+		c.Warnf("warning: %v", err)
+	} else if err := d.Mark(ctx, s); err != nil {
+		c.Warnf("warning: storage '%s' has no marker by which nodes recognize it: %v", s.ID, err)
+	}
 }
 
 // found makes a storage on the volume of another one, if it names one as its base.

@@ -1,6 +1,7 @@
 package methods
 
 import (
+	"cmp"
 	"context"
 	"crypto/md5"
 	"crypto/sha1"
@@ -59,7 +60,7 @@ func (d domain) targetVolume(ctx context.Context, storageID, content, name strin
 	name = strange.ReplaceAllString(name[strings.LastIndexAny(name, `/\`)+1:], "_")
 	s, _, err := d.Activate(ctx, storageID)
 	if err == nil {
-		err = s.Keeps(content)
+		err = cmp.Or(s.Keeps(content), d.CheckMarker(ctx, s))
 	}
 	if err != nil {
 		return "", to, err

@@ -41,7 +41,7 @@ func (d domain) keeps() []method.Method {
 			Do:   func(ctx context.Context, c *method.Call) (any, error) { return d.order(ctx, c, storage.CollectTask) },
 			Keys: schema.Keys{keyNow: tasks.CollectNow()}},
 		{At: at + "init", Tool: "pvesm init <storage>", OnNode: true, Needs: method.On("/storage", "Datastore.Allocate"), Do: d.initialize,
-			Text: "Create an empty datastore in the storage's directory on this node, or accept the one that is there. Use it for each new disk of a rotation. No backup is deleted."},
+			Text: "Create an empty datastore in the storage's directory on this node, or accept the one that is there. Use it for each new disk of a rotation. No backup is deleted. For a shared directory, write the marker by which the other nodes recognize the one that this node sees."},
 		{At: at + "check", Tool: "pvesm check <storage>", OnNode: true, Needs: needs,
 			Text: "Verify the backups in a datastore by reading them, to detect corruption.",
 			Do:   func(ctx context.Context, c *method.Call) (any, error) { return d.order(ctx, c, verifyTask) },
@@ -62,9 +62,15 @@ func (d domain) initialize(ctx context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if s.HasMarker() {
+		if _, _, err := d.Activate(ctx, s.ID); err != nil {
+			return nil, err
+		}
+		return nil, d.Mark(ctx, s)
+	}
 	creator, ok := plugin.(initializer)
 	if !ok {
-		return nil, fmt.Errorf("storage '%s' is of type %s; only the type datastore is initialized", s.ID, s.Type)
+		return nil, fmt.Errorf("storage '%s' is of type %s; only datastores and shared directories are initialized", s.ID, s.Type)
 	}
 	if err := d.CheckResponds(ctx, s.Path()); errors.Is(err, storage.ErrOffline) {
 		return nil, err

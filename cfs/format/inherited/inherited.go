@@ -40,6 +40,9 @@ const (
 
 	// UnverifiedRealm is an LDAP or Active Directory realm that has no TLS without mode, and accepts any certificate without verify.
 	UnverifiedRealm Kind = "unverified-realm"
+
+	// UnmarkedDirectory is a shared directory storage whose marker is not recorded.
+	UnmarkedDirectory Kind = "unmarked-directory"
 )
 
 // An Entry is a line of File.

@@ -40,6 +40,7 @@ var Table = []Default{
 	unrestrictedCards,
 	openForwarding,
 	unverifiedRealms,
+	unmarkedDirectories,
 }
 
 // A Finding is a place that behaves by an unsafe default.

@@ -12,6 +12,8 @@ import (
 
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/datastore/local"
+	"etcpve/agents/storage/identity"
+	"etcpve/cfs/format/storageid"
 	"etcpve/plugins/storage/dir"
 )
 
@@ -21,14 +23,14 @@ var errMissing = errors.New("the datastore is missing")
 // checkIdentity fails with errMissing unless the directory holds a datastore that the storage may
 // use. It reports whether that one has an identity, and this node has recorded it and where it is.
 func checkIdentity(tree string, c *storage.Config) (isRecorded bool, err error) {
-	e, err := readEntry(tree, c)
+	e, err := identity.Recorded(tree, pathOf(c))
 	if err != nil {
 		return false, err
 	}
-	missing := func(found, remedy string) error {
-		return fmt.Errorf("%w: %s holds %s; mount the disk or share of storage '%s', or run 'pvesm init %[4]s' to %s", errMissing, pathOf(c), found, c.ID, remedy)
+	missing := func(content, remedy string) error {
+		return fmt.Errorf("%w: %s holds %s; mount the disk or share of storage '%s', or run 'pvesm init %[4]s' to %s", errMissing, pathOf(c), content, c.ID, remedy)
 	}
-	identity, err := local.Identity(pathOf(c))
+	found, err := local.Identity(pathOf(c))
 	isMounted, wasMounted := !isOnRootFileSystem(pathOf(c)), slices.Contains(e.MountedOn, hostname())
 	switch {
 	case errors.Is(err, local.ErrNoDatastore):
@@ -38,9 +40,9 @@ func checkIdentity(tree string, c *storage.Config) (isRecorded bool, err error) 
 	case wasMounted && !isMounted:
 		// One may lie below the mount point: from an earlier release, or from a time before the disk was mounted.
 		return false, missing("another one, on the root file system", "use this one instead")
-	case slices.Contains(e.Identities, identity):
+	case slices.Contains(e.Identities, found):
 		return slices.Contains(e.Hosts, hostname()) && isMounted == wasMounted, nil
-	case identity != "" && len(e.Identities) > 0 && e.isExpected(c):
+	case found != "" && len(e.Identities) > 0 && isExpected(e, c):
 		return false, missing("another one", "use this one too")
 	}
 	return false, nil
@@ -67,7 +69,7 @@ func (p Plugin) findOrCreate(ctx context.Context, c *storage.Config) error {
 	if err := ExpectExisting(ctx, p.Tree, func(saved *storage.Config) bool { return saved.ID == c.ID }); err != nil {
 		return errors.Join(missing, err)
 	}
-	if e, err := readEntry(p.Tree, c); err != nil || e.isExpected(c) {
+	if e, err := identity.Recorded(p.Tree, pathOf(c)); err != nil || isExpected(e, c) {
 		_, missing = checkIdentity(p.Tree, c) // another process may just have created it
 		return cmp.Or(err, missing)
 	}
@@ -77,7 +79,7 @@ func (p Plugin) findOrCreate(ctx context.Context, c *storage.Config) error {
 // Initialize creates a datastore in the storage's directory unless there is one, and makes it one
 // of the storage's. Those on other disks stay valid.
 func (p Plugin) Initialize(ctx context.Context, c *storage.Config) error {
-	if _, err := editEntry(ctx, p.Tree, c, ensureIdentity); err != nil { // so nothing is created without quorum
+	if _, err := identity.Edit(ctx, p.Tree, pathOf(c), ensureIdentity); err != nil { // so nothing is created without quorum
 		return err
 	}
 	if err := activateDirectory(ctx, c, true); err != nil {
@@ -87,7 +89,7 @@ func (p Plugin) Initialize(ctx context.Context, c *storage.Config) error {
 		return err
 	}
 	if isOnRootFileSystem(pathOf(c)) {
-		if _, err := editEntry(ctx, p.Tree, c, forgetMount); err != nil {
+		if _, err := identity.Edit(ctx, p.Tree, pathOf(c), forgetMount); err != nil {
 			return err
 		}
 	}
@@ -105,14 +107,14 @@ func activateDirectory(ctx context.Context, c *storage.Config, mayCreate bool) e
 	return dir.Plugin{}.Activate(ctx, &plain)
 }
 
-func ensureIdentity(e *entry) {
+func ensureIdentity(e *storageid.Entry) {
 	if len(e.Identities) == 0 {
 		e.Identities = []string{rand.Text()}
 	}
 }
 
 // forgetMount lets this node use a datastore on its root file system, until it sees one elsewhere again.
-func forgetMount(e *entry) {
+func forgetMount(e *storageid.Entry) {
 	e.MountedOn = slices.DeleteFunc(e.MountedOn, func(host string) bool { return host == hostname() })
 }
 
@@ -122,14 +124,14 @@ func (p Plugin) accept(ctx context.Context, c *storage.Config) error {
 	if err := activateDirectory(ctx, c, false); err != nil {
 		return err
 	}
-	identity, err := local.Identity(pathOf(c))
+	found, err := local.Identity(pathOf(c))
 	if err != nil {
 		return err
 	}
 	isMounted := !isOnRootFileSystem(pathOf(c))
-	e, err := editEntry(ctx, p.Tree, c, func(e *entry) {
-		if identity != "" {
-			e.Identities = appendOnce(e.Identities, identity)
+	e, err := identity.Edit(ctx, p.Tree, pathOf(c), func(e *storageid.Entry) {
+		if found != "" {
+			e.Identities = appendOnce(e.Identities, found)
 		}
 		ensureIdentity(e)
 		e.Hosts = appendOnce(e.Hosts, hostname())
@@ -137,7 +139,7 @@ func (p Plugin) accept(ctx context.Context, c *storage.Config) error {
 			e.MountedOn = appendOnce(e.MountedOn, hostname())
 		}
 	})
-	if err != nil || identity != "" {
+	if err != nil || found != "" {
 		return err
 	}
 	return local.SetIdentity(pathOf(c), e.Identities[0])

@@ -12,6 +12,7 @@ import (
 
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/datastore/local"
+	"etcpve/cfs/format/storageid"
 	"etcpve/fixtures/memory"
 )
 
@@ -137,11 +138,11 @@ func rootFileSystemDir(t *testing.T) string {
 }
 
 func TestTheRecordOfFormat1IsRead(t *testing.T) {
-	r, err := parseRecord([]byte(`{"format":1,"paths":{"/a":{"identities":["X"],"hosts":["n1"],"mounted-on":["n1"]}}}`))
+	r, err := storageid.Parse([]byte(`{"format":1,"paths":{"/a":{"identities":["X"],"hosts":["n1"],"mounted-on":["n1"]}}}`))
 	if e := r.Paths["/a"]; err != nil || len(e.Identities) != 1 || len(e.Hosts) != 1 || len(e.MountedOn) != 1 {
 		t.Errorf("got %+v and %v, want all three lists", r, err)
 	}
-	if _, err := parseRecord([]byte(`{"format":2,"paths":[]}`)); err == nil || !strings.Contains(err.Error(), "newer release") {
+	if _, err := storageid.Parse([]byte(`{"format":2,"paths":[]}`)); err == nil || !strings.Contains(err.Error(), "newer release") {
 		t.Errorf("format 2: got %v, want a refusal", err)
 	}
 }

@@ -3,34 +3,16 @@ package datastore
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 
 	"etcpve/agents/storage"
+	"etcpve/agents/storage/identity"
+	"etcpve/cfs/format/storageid"
 	"etcpve/cfs/layout/draft"
 	"etcpve/cfs/layout/treefile"
 )
-
-// The file of the tree that says which datastores exist, and the number of its format.
-const (
-	recordFile   = "priv/datastores"
-	recordFormat = 1
-)
-
-// A record lists datastores by their path, which several storages may share.
-type record struct {
-	Format int              `json:"format"`
-	Paths  map[string]entry `json:"paths"`
-}
-
-// An entry is what the cluster knows of one path.
-type entry struct {
-	Identities []string `json:"identities,omitempty"` // that are accepted; a datastore without one gets the first
-	Hosts      []string `json:"hosts,omitempty"`      // that expect a datastore, and so create none
-	MountedOn  []string `json:"mounted-on,omitempty"` // the hosts that have seen it outside their root file system
-}
 
 func pathOf(c *storage.Config) string { return filepath.Clean(c.Path()) }
 
@@ -40,7 +22,7 @@ func hostname() string {
 }
 
 // isExpected reports whether the datastore of a storage must already exist on this node.
-func (e entry) isExpected(c *storage.Config) bool {
+func isExpected(e storageid.Entry, c *storage.Config) bool {
 	if c.Shared() {
 		return len(e.Hosts) > 0
 	}
@@ -52,54 +34,6 @@ func appendOnce(list []string, item string) []string {
 		return list
 	}
 	return append(list, item)
-}
-
-func parseRecord(text []byte) (r record, err error) {
-	if len(text) > 0 {
-		err = json.Unmarshal(text, &r)
-	}
-	switch {
-	case r.Format > recordFormat:
-		return r, fmt.Errorf("%s: format %d is that of a newer release; upgrade this node", recordFile, r.Format)
-	case err != nil:
-		return r, fmt.Errorf("%s is damaged; restore it from the history: %w", recordFile, err)
-	case r.Paths == nil:
-		r.Paths = map[string]entry{}
-	}
-	r.Format = recordFormat
-	return r, nil
-}
-
-func readEntry(tree string, c *storage.Config) (entry, error) {
-	text, err := treefile.ReadFile(filepath.Join(tree, recordFile))
-	if err != nil {
-		return entry{}, draft.IgnoreMissing(err)
-	}
-	r, err := parseRecord(text)
-	return r.Paths[pathOf(c)], err
-}
-
-// editEntry changes the entry of a storage, and returns it. An empty entry is removed.
-func editEntry(ctx context.Context, tree string, c *storage.Config, change func(*entry)) (e entry, err error) {
-	path := filepath.Join(tree, recordFile)
-	if err := treefile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return e, err
-	}
-	err = draft.Edit(ctx, path, 0o600, func(text []byte) ([]byte, error) {
-		r, err := parseRecord(text)
-		if err != nil {
-			return nil, err
-		}
-		e = r.Paths[pathOf(c)]
-		change(&e)
-		r.Paths[pathOf(c)] = e
-		if len(e.Identities)+len(e.Hosts) == 0 {
-			delete(r.Paths, pathOf(c))
-		}
-		text, err = json.MarshalIndent(r, "", "\t")
-		return append(text, '\n'), err
-	})
-	return e, err
 }
 
 // savedDatastores returns the storages of this type in storage.cfg.
@@ -114,7 +48,7 @@ func forgetUnlessSaved(ctx context.Context, tree string, c *storage.Config) erro
 	if err != nil || slices.ContainsFunc(saved, func(other *storage.Config) bool { return pathOf(other) == pathOf(c) }) {
 		return err
 	}
-	_, err = editEntry(ctx, tree, c, func(e *entry) { *e = entry{} })
+	_, err = identity.Edit(ctx, tree, pathOf(c), func(e *storageid.Entry) { *e = storageid.Entry{} })
 	return err
 }
 
@@ -143,7 +77,7 @@ func ExpectExisting(ctx context.Context, tree string, matters func(*storage.Conf
 		return err
 	}
 	for _, c := range saved {
-		if _, err := editEntry(ctx, tree, c, func(e *entry) { e.Hosts = appendOnce(e.Hosts, hostname()) }); err != nil {
+		if _, err := identity.Edit(ctx, tree, pathOf(c), func(e *storageid.Entry) { e.Hosts = appendOnce(e.Hosts, hostname()) }); err != nil {
 			return err
 		}
 	}

@@ -2,10 +2,10 @@ package local
 
 import (
 	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
+
+	"etcpve/agents/storage/identity"
 )
 
 // identityFile has one line that tells a datastore from others that appear at the same path.
@@ -20,14 +20,10 @@ func Identity(dir string) (string, error) {
 	if _, err := Open(dir, ""); err != nil {
 		return "", err
 	}
-	text, err := os.ReadFile(filepath.Join(dir, identityFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil
-	}
-	return strings.TrimSpace(string(text)), err
+	return identity.InFile(filepath.Join(dir, identityFile))
 }
 
 // SetIdentity gives the datastore in a directory its identity.
-func SetIdentity(dir, identity string) error {
-	return write(filepath.Join(dir, identityFile), []byte(identity+"\n"), (*os.File).Sync)
+func SetIdentity(dir, id string) error {
+	return write(filepath.Join(dir, identityFile), []byte(id+"\n"), (*os.File).Sync)
 }
