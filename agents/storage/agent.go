@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -226,7 +227,7 @@ func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {
 	}
 	if action.Activate {
 		do = func(ctx context.Context, c *Config) error {
-			if err := a.checkHome(c); err != nil {
+			if err := cmp.Or(a.checkHome(c), a.checkKey(c)); err != nil {
 				return err
 			}
 			return FirstActivate(ctx, p, c)

@@ -50,12 +50,25 @@ func FirstActivate(ctx context.Context, p Plugin, c *Config) error {
 	return nil
 }
 
+// checkKey fails for a storage that can neither make nor restore backups, because it lacks its key.
+// Listing and deleting them needs none.
+func (c Catalog) checkKey(s *Config) error {
+	if _, isDepot := c.Plugins[s.Type].(Depot); !isDepot {
+		return nil
+	}
+	_, err := s.Key(c.Tree)
+	return err
+}
+
 // Key returns the key by which a storage encrypts backups, nil if it does not. It is below
 // the tree.
 func (c *Config) Key(tree string) (*blob.Key, error) {
 	text, err := treefile.ReadFile(filepath.Join(tree, "priv/storage", c.ID+".enc"))
 	if errors.Is(err, fs.ErrNotExist) && c.Value("encryption-key") == "" {
 		return nil, nil
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		err = fmt.Errorf("priv/storage/%s.enc is missing; install your copy with 'pvesm set %[1]s --encryption-key FILE'", c.ID)
 	}
 	var key *blob.Key
 	if err == nil {

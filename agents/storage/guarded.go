@@ -286,7 +286,7 @@ func (c Catalog) Status(ctx context.Context, s *Config) (Status, error) {
 		return Status{}, fmt.Errorf("storage '%s': type '%s' is not supported", s.ID, s.Type)
 	}
 	return hang.Status(ctx, c.guardOf(s, p), func(ctx context.Context) (Status, error) {
-		if err := c.checkHome(s); err != nil {
+		if err := cmp.Or(c.checkHome(s), c.checkKey(s)); err != nil {
 			return Status{}, err
 		}
 		return p.Status(ctx, s)

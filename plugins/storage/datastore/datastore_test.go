@@ -1,6 +1,7 @@
 package datastore
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -100,5 +101,33 @@ func TestALostKey(t *testing.T) {
 	}
 	if _, _, err := c.Depot(t.Context(), "backups", "root@pam"); err == nil || !strings.Contains(err.Error(), "encryption-key") {
 		t.Errorf("%v", err)
+	}
+}
+
+func TestAStorageWithoutItsKeyIsNotActive(t *testing.T) {
+	c := node(t)
+	s, _, err := c.Activate(t.Context(), "backups")
+	if err != nil {
+		t.Fatal(err)
+	}
+	key := filepath.Join(c.Tree, "priv/storage/backups.enc")
+	if err := os.Rename(key, key+".away"); err != nil {
+		t.Fatal(err)
+	}
+	_, status := c.Status(t.Context(), s)
+	activation := storage.NewAgent(storage.Options{Catalog: c}).Apply(t.Context(), "", storage.Action{Activate: true, Config: s})
+	for _, err := range []error{status, activation} {
+		if !strings.Contains(fmt.Sprint(err), "priv/storage/backups.enc is missing") {
+			t.Errorf("without the key: got %v, want an error that names its file", err)
+		}
+	}
+	if _, err := c.List(t.Context(), "backups", "", 0); err != nil {
+		t.Errorf("a listing needs no key: %v", err)
+	}
+	if err := os.Rename(key+".away", key); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.Status(t.Context(), s); err != nil {
+		t.Errorf("with the key: %v", err)
 	}
 }
