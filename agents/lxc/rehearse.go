@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
+	"slices"
 
 	"etcpve/agents/guest/holder"
 	"etcpve/agents/guest/power"
@@ -33,22 +35,31 @@ func Rehearsal(storages storage.Catalog) rehearsal.Start {
 		d.Standing, d.Request = holder.Standing{}, power.Request{Power: power.Running}
 		d = a.Forecast(d)
 		_, decision := plan(d, State{})
-		_, out, err := a.describe(ctx, g.VMID, d, a.assumedHost())
+		refusals := map[string]error{}
+		_, out, err := a.describe(ctx, g.VMID, d, a.assumedHost(refusals))
+		for _, key := range slices.Sorted(maps.Keys(refusals)) {
+			if refusals[key] != nil {
+				err = errors.Join(err, &settings.KeyError{Key: key, Err: refusals[key]})
+			}
+		}
 		return append(out.Warnings, settings.Unapplied(d.Main)...), errors.Join(rehearsal.WhyWaiting(d.goal(), decision), err)
 	}
 }
 
 // assumedHost is a node that has every volume, bridge, device and kernel feature that the tree names.
-func (a *Agent) assumedHost() startHost {
+// It notes by key why the tree keeps a volume or NIC from being used, and lets describe go on, so that all are found.
+func (a *Agent) assumedHost(refusals map[string]error) startHost {
 	return startHost{
 		mount: func(_ context.Context, v guest.Volume, _ []guest.IDMap) (hold.Mount, error) {
-			m := hold.Mount{Key: v.Key, Target: v.Options["mp"]}
-			if filepath.IsAbs(v.Volume) {
-				return m, nil
+			if !filepath.IsAbs(v.Volume) {
+				refusals[v.Key] = cmp.Or(rehearsal.VolumeError(a.checkStorage(v)), a.Storages.CheckDrive(v))
 			}
-			return m, cmp.Or(rehearsal.VolumeError(a.checkStorage(v)), a.Storages.CheckDrive(v))
+			return hold.Mount{Key: v.Key, Target: v.Options["mp"]}, nil
 		},
-		admit: func(_ context.Context, n *nic.NIC) error { return guestport.New(a.Tree, a.Node).Check(n.Port) },
+		admit: func(_ context.Context, n *nic.NIC) error {
+			refusals[n.Port.Key] = guestport.New(a.Tree, a.Node).Check(n.Port)
+			return nil
+		},
 		device: func(*guest.Section, string, hold.Owner, []guest.IDMap) (hold.Device, settings.Device, error) {
 			return hold.Device{}, settings.Device{}, nil
 		},

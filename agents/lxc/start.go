@@ -148,11 +148,11 @@ func (a *Agent) describe(ctx context.Context, vmid uint32, d Desired, on startHo
 		Debug: d.Main.Bool(layout.LXC, "debug"), HasMounts: settings.HasMounts(d.Main),
 		Owner: hold.Owner{UID: int(guest.HostID(maps, "u")), GID: int(guest.HostID(maps, "g"))},
 	}
-	if !d.Main.Has("rootfs") {
-		return o, out, errors.New("rootfs: the container has no root volume")
-	}
 	if o.Root, o.Mounts, err = on.mounts(ctx, d.Main, maps); err != nil {
 		return o, out, err
+	}
+	if !d.Main.Has("rootfs") {
+		return o, out, errors.New("rootfs: the container has no root volume")
 	}
 	for _, key := range d.Main.Series("net") {
 		n, err := nic.Of(vmid, key, d.Main)
