@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/inherited"
 	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/property"
 	"etcpve/cfs/format/schema"
@@ -31,6 +32,8 @@ type Needs struct {
 	Mappings []Mapping
 	Devices  []string // the keys that name a device or path of the node without a mapping
 	CDImages []string // on local storages
+
+	LocalPaths []string // the keys of disks and mount points that forbid a recovery, because they name a path of the node
 
 	SnapshotCDs []string // the same in snapshots, each with the snapshot's name; a migration takes those along too
 
@@ -90,8 +93,22 @@ func ReadNeeds(tree *view.View, g layout.Guest) (n Needs, err error) {
 			n.OlderNodes = m.Older(members.ProtocolPVE93)
 		}
 	}
+	n.readLocalPaths(tree, g, c.Main)
 	err = errors.Join(err, n.readVolumes(tree, c))
 	return n, err
+}
+
+func (n *Needs) readLocalPaths(tree *view.View, g layout.Guest, s *guest.Section) {
+	paths := holding.LocalPaths(g.Kind, s)
+	if len(paths) == 0 {
+		return
+	}
+	list, err := tree.Inherited()
+	for _, v := range paths {
+		if err != nil || !list.Has(inherited.HALocalPath, inherited.OfGuest(g.VMID, v.Key)) {
+			n.LocalPaths = append(n.LocalPaths, v.Key)
+		}
+	}
 }
 
 func parseStorages(text string) map[string]Storage {

@@ -57,9 +57,7 @@ func Check(g Needs, name string, n Node, way Way) (v Verdict) {
 			v.Obstacles = append(v.Obstacles, "is not in the mapping "+m.ID)
 		}
 	}
-	for _, key := range g.Devices {
-		v.Warnings = append(v.Warnings, "may lack the device or path of "+key)
-	}
+	v.checkPaths(g, way)
 	if n.CPUs > 0 && g.CPUs > n.CPUs {
 		v.Shortages = append(v.Shortages, fmt.Sprintf("has only %d CPUs", n.CPUs))
 	}
@@ -67,6 +65,22 @@ func Check(g Needs, name string, n Node, way Way) (v Verdict) {
 		v.Shortages = append(v.Shortages, fmt.Sprintf("has only %d of %d MiB free", max(n.Free, 0)>>20, g.Memory>>20))
 	}
 	return v
+}
+
+// checkPaths leaves it to a migration to refuse a path, which it does with the guest's node still there.
+func (v *Verdict) checkPaths(g Needs, way Way) {
+	var refused []string
+	if way == Recovery {
+		refused = g.LocalPaths
+	}
+	for _, key := range refused {
+		v.Obstacles = append(v.Obstacles, "may have other data at the path of "+key+", which lacks shared=1")
+	}
+	for _, key := range g.Devices {
+		if !slices.Contains(refused, key) {
+			v.Warnings = append(v.Warnings, "may lack the device or path of "+key)
+		}
+	}
 }
 
 func (v *Verdict) checkVolumes(g Needs, name string, n Node, way Way) {

@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/replica"
 	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
@@ -141,6 +142,9 @@ func (g guests) useCopyIfSourceIsLost(at layout.Guest, target string, failure er
 	j, _ := replica.To(own, target)
 	allowsLoss := r.Copies[target].InSync || j.MaxAge > 0
 	if e1 != nil || e2 != nil || !allowsLoss || replica.WhyUnusable(r, at.Kind, own, target, time.Now().Unix()) != "" {
+		return failure
+	}
+	if needs := readNeeds(tree, resources.ID(at.Kind, at.VMID), g.node); needs.LocalPaths != nil {
 		return failure
 	}
 	g.log.Warn("guest %d: %s: using its copy on node '%s', which is %s", at.VMID, replica.ErrSourceLost, target, r.Copies[target].DescribeAge())

@@ -2,12 +2,14 @@ package node
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 
 	"etcpve/agents/ha"
 	"etcpve/agents/ha/crm"
 	"etcpve/agents/ha/files"
+	"etcpve/cfs/format/inherited"
 	"etcpve/cfs/format/view"
 )
 
@@ -72,5 +74,45 @@ func TestARecoveryKnowsTheGuestsStorages(t *testing.T) {
 	}
 	if all, err := PlanRecovery(tree.Root, []string{"n1", "n3"}); err != nil || !strings.Contains(all["vm:100"].Obstacle, "not n2: that node lacks the storage san") {
 		t.Errorf("without n3: got %+v, %v; want the storage named", all, err)
+	}
+}
+
+// planLossOfN1 returns what becomes of guest 100, which runs on n1 under HA, if that node fails.
+func planLossOfN1(t *testing.T, sid string, more map[string]string) Recovery {
+	t.Helper()
+	all := map[string]string{
+		".members":             `{"nodename":"n2","cluster":{"quorate":1},"nodelist":{"n1":{"online":1},"n2":{"online":1}}}`,
+		files.Resources:        strings.Replace(sid, ":", ": ", 1) + "\n",
+		files.Status:           `{"master_node":"n2","node_status":{"n1":"online"},"service_status":{"` + sid + `":{"state":"started","node":"n1","uid":"u"}}}`,
+		inherited.RecordedFile: "skipped-rule\nha-local-path\nha-old-copy\n",
+	}
+	maps.Copy(all, more)
+	recoveries, err := PlanRecovery(plant(t, all).Root, []string{"n1"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return recoveries[sid]
+}
+
+func TestNoGuestIsRecoveredOntoAnotherNodesPath(t *testing.T) {
+	const vm, ct = "nodes/n1/qemu-server/100.conf", "nodes/n1/lxc/100.conf"
+	for name, c := range map[string]struct {
+		sid      string
+		files    map[string]string
+		obstacle string
+	}{
+		"a disk":              {"vm:100", map[string]string{vm: "scsi1: /dev/sdb\n"}, "path of scsi1"},
+		"a bind mount":        {"ct:100", map[string]string{ct: "mp0: /srv,mp=/srv\n"}, "path of mp0"},
+		"a shared disk":       {"vm:100", map[string]string{vm: "scsi1: /dev/sdb,shared=1\n"}, ""},
+		"a CD image":          {"vm:100", map[string]string{vm: "ide2: /srv/x.iso,media=cdrom\n"}, ""},
+		"an inherited disk":   {"vm:100", map[string]string{vm: "scsi1: /dev/sdb\n", inherited.File: "ha-local-path 100/scsi1\n"}, ""},
+		"a new one beside it": {"vm:100", map[string]string{vm: "scsi1: /dev/sdb\nscsi2: /dev/sdc\n", inherited.File: "ha-local-path 100/scsi1\n"}, "path of scsi2"},
+		"during an upgrade":   {"ct:100", map[string]string{ct: "mp0: /srv,mp=/srv\n", inherited.RecordedFile: "skipped-rule\n"}, ""},
+		"an unreadable list":  {"vm:100", map[string]string{vm: "scsi1: /dev/sdb\n", inherited.File: "format 99\n"}, "path of scsi1"},
+	} {
+		got := planLossOfN1(t, c.sid, c.files)
+		if (got.Target == "n2") != (c.obstacle == "") || !strings.Contains(got.Obstacle, c.obstacle) {
+			t.Errorf("%s: got %+v, want the obstacle %q", name, got, c.obstacle)
+		}
 	}
 }

@@ -3,11 +3,13 @@ package holding
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
+	"etcpve/cfs/layout"
 )
 
 // taskLocks are the values of "lock" that a task removes again on the node where it has set them.
@@ -67,4 +69,12 @@ func IsLocal(volume string, storages *section.Document) bool {
 		}
 	}
 	return id == "local" // which exists without a section
+}
+
+// LocalPaths returns the disks, bind mounts and device mounts that name a path of the node and are not
+// marked as shared. Another node may have other data at the same path.
+func LocalPaths(kind layout.Kind, s *guest.Section) []guest.Volume {
+	return slices.DeleteFunc(guest.Volumes(kind, s), func(v guest.Volume) bool {
+		return !strings.HasPrefix(v.Volume, "/") || v.IsCDROM() || schema.IsTrue(v.Options["shared"], false)
+	})
 }

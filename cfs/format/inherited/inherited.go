@@ -26,6 +26,8 @@ type Kind string
 
 // The kinds.
 const (
+	// HALocalPath is a disk or mount point of an HA guest that names a path without shared=1, and is recovered anyway.
+	HALocalPath Kind = "ha-local-path"
 	// SkippedRule is a firewall rule or IP set entry with a missing name that is skipped, instead of failing closed.
 	SkippedRule Kind = "skipped-rule"
 

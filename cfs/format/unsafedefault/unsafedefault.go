@@ -34,6 +34,7 @@ type Place struct {
 
 // Table has a row for each default.
 var Table = []Default{
+	haLocalPaths,
 	skippedRules,
 	unfilteredCards,
 	unfilteredTags,

@@ -1,0 +1,36 @@
+package unsafedefault
+
+import (
+	"slices"
+	"testing"
+	"testing/fstest"
+
+	"etcpve/cfs/format/inherited"
+	"etcpve/cfs/format/view"
+)
+
+// expectObjects compares the objects of a kind that a tree has with those wanted.
+func expectObjects(t *testing.T, kind inherited.Kind, files map[string]string, want ...string) {
+	t.Helper()
+	tree := fstest.MapFS{}
+	for path, content := range files {
+		tree[path] = &fstest.MapFile{Data: []byte(content)}
+	}
+	found, err := Find(view.New(tree), func(d *Default) bool { return d.Kind == kind })
+	var got []string
+	for _, f := range found {
+		got = append(got, f.Object)
+	}
+	if err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %q, %v; want %q", got, err, want)
+	}
+}
+
+func TestPathsOfHAGuestsAreFound(t *testing.T) {
+	expectObjects(t, inherited.HALocalPath, map[string]string{
+		"ha/resources.cfg":              "vm: 100\n\nct: 101\n\tstate ignored\n",
+		"nodes/n1/qemu-server/100.conf": "ide2: /x.iso,media=cdrom\nscsi0: local:100/vm-100-disk-0.raw\nscsi1: /dev/sdb\nscsi2: /dev/sdc,shared=1\n",
+		"nodes/n1/lxc/101.conf":         "mp0: /srv,mp=/srv\n",
+		"nodes/n1/lxc/102.conf":         "mp0: /srv,mp=/srv\n",
+	}, "100/scsi1", "101/mp0")
+}
