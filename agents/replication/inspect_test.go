@@ -62,11 +62,11 @@ func TestADamagedCopyIsRecordedRefusedAndRepaired(t *testing.T) {
 				t.Errorf("two checks have notified of %q and %q, want one notification", first, second)
 			}
 			jobs := []replica.Job{{ID: "100-0", Target: "n2"}}
-			if why := replica.WhyUnusable(c.record(), layout.QEMU, jobs, "n2", 0); !strings.Contains(why, want) {
+			if why := replica.WhyUnusable(view.Dir(c.node.Tree), c.record(), layout.QEMU, jobs, "n2", 0); !strings.Contains(why, want) {
 				t.Errorf("HA sees %q, want the damage", why)
 			}
 			c.run('b', disk0, disk1)
-			if titles, why := c.checkCopies(), replica.WhyUnusable(c.record(), layout.QEMU, jobs, "n2", 0); len(titles) > 0 || why != "" || c.letters(disk0, disk1) != "bb" {
+			if titles, why := c.checkCopies(), replica.WhyUnusable(view.Dir(c.node.Tree), c.record(), layout.QEMU, jobs, "n2", 0); len(titles) > 0 || why != "" || c.letters(disk0, disk1) != "bb" {
 				t.Errorf("after a run the copy holds %q, with %q and %q, want it repaired", c.letters(disk0, disk1), titles, why)
 			}
 		})

@@ -12,7 +12,9 @@ import (
 
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/job"
+	"etcpve/agents/guest/placement"
 	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/sample"
 	"etcpve/agents/replication/drives"
 	"etcpve/agents/replication/volumes"
 	"etcpve/agents/replication/wanted"
@@ -21,6 +23,7 @@ import (
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
 )
 
 // takeOver makes this node's volumes the live ones of a guest whose file was moved here without a
@@ -111,7 +114,10 @@ func (n Node) Activate(ctx context.Context, q Activation) error {
 	case cmp.Or(r.Node, g.Node) == n.Name:
 		return fmt.Errorf("guest %d has its live volumes on this node; run the command on the node of its copy", q.VMID)
 	case services.Managed(sid):
-		return fmt.Errorf("HA manages guest %d; run 'ha-manager set %s --state ignored' first, and set the state back afterwards", q.VMID, sid)
+		if err := n.checkHAWaitsForCopy(v, g); err != nil {
+			return err
+		}
+		q.Fenced = true
 	}
 	k := &keeper{node: n, guest: n.guest(g.Kind, q.VMID)}
 	release, err := n.Turns.Seize(ctx, q.VMID)
@@ -139,6 +145,26 @@ func (n Node) Activate(ctx context.Context, q Activation) error {
 	}
 	q.Say("%s is live on node '%s'; its volumes on node '%s' are kept", k.guest.Name(), n.Name, old)
 	return err
+}
+
+// checkHAWaitsForCopy lets an HA guest be activated only while HA has fenced its node and finds no other for it.
+// HA admits the guest nowhere in that state, and then starts it on the node of its live volumes.
+func (n Node) checkHAWaitsForCopy(v *view.View, g layout.Guest) error {
+	text, e1 := v.Text(resources.StatusFile)
+	status, e2 := resources.ParseStatus(text)
+	members, e3 := v.MembersIfMounted()
+	needs, e4 := placement.ReadNeeds(v, g)
+	if err := errors.Join(e1, e2, e3, e4); err != nil {
+		return err
+	}
+	sid := resources.ID(g.Kind, g.VMID)
+	if s := status.Services[sid]; s.State != "recovery" || members.Nodes[s.Node].Online {
+		return fmt.Errorf("HA manages guest %d and is not waiting to recover it; run 'ha-manager set %s --state ignored' first, and set the state back afterwards", g.VMID, sid)
+	}
+	if why := placement.Check(needs, n.Name, placement.ReadNode(n.Tree, n.Name, sample.Node{}), placement.Recovery).Obstacle(); why != "" {
+		return fmt.Errorf("HA would not start guest %d here: node %s %s", g.VMID, n.Name, why)
+	}
+	return nil
 }
 
 // checkOwner refuses if the guest has moved on.

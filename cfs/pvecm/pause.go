@@ -1,7 +1,6 @@
 package pvecm
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout/draft"
 )
@@ -21,15 +21,13 @@ const pausedWithin = time.Minute
 
 // services returns the states of those that high availability has on a node, by id.
 func (p mountedTree) services(node string) (map[string]string, error) {
-	text, err := os.ReadFile(p.path("ha/manager_status"))
+	text, err := os.ReadFile(p.path(resources.StatusFile))
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(text) == 0 {
 		return nil, nil
 	}
-	var status struct {
-		Services map[string]struct{ State, Node, Target string } `json:"service_status"`
-	}
+	var status resources.Status
 	if err == nil {
-		err = json.Unmarshal(text, &status)
+		status, err = resources.ParseStatus(string(text))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("ha/manager_status: %w", err)

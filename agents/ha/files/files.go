@@ -27,7 +27,7 @@ const (
 	Resources = resources.File
 	Rules     = "ha/rules.cfg"
 	Groups    = "ha/groups.cfg"
-	Status    = "ha/manager_status"
+	Status    = resources.StatusFile
 	Commands  = "ha/crm_commands"
 )
 

@@ -117,7 +117,7 @@ func copiesOf(v *crm.View, tree *view.View, g layout.Guest, jobs replica.Jobs) m
 	own := jobs.Of(g.VMID, live, r)
 	copies := map[string]crm.Copy{}
 	for node := range v.Members {
-		obstacle := replica.WhyUnusable(r, g.Kind, own, node, now)
+		obstacle := replica.WhyUnusable(tree, r, g.Kind, own, node, now)
 		if unreadable != nil && !errors.Is(unreadable, fs.ErrPermission) {
 			obstacle = "the record of the guest's copies cannot be read: " + unreadable.Error()
 		}
@@ -141,7 +141,7 @@ func (g guests) useCopyIfSourceIsLost(at layout.Guest, target string, failure er
 	own := jobs.Of(at.VMID, g.node, r)
 	j, _ := replica.To(own, target)
 	allowsLoss := r.Copies[target].InSync || j.MaxAge > 0
-	if e1 != nil || e2 != nil || !allowsLoss || replica.WhyUnusable(r, at.Kind, own, target, time.Now().Unix()) != "" {
+	if e1 != nil || e2 != nil || !allowsLoss || replica.WhyUnusable(tree, r, at.Kind, own, target, time.Now().Unix()) != "" {
 		return failure
 	}
 	if needs := readNeeds(tree, resources.ID(at.Kind, at.VMID), g.node); needs.LocalPaths != nil {

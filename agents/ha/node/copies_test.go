@@ -5,10 +5,12 @@ import (
 	"maps"
 	"strings"
 	"testing"
+	"time"
 
 	"etcpve/agents/ha"
 	"etcpve/agents/ha/crm"
 	"etcpve/agents/ha/files"
+	"etcpve/cfs/format/copyage"
 	"etcpve/cfs/format/inherited"
 	"etcpve/cfs/format/view"
 )
@@ -113,6 +115,41 @@ func TestNoGuestIsRecoveredOntoAnotherNodesPath(t *testing.T) {
 		got := planLossOfN1(t, c.sid, c.files)
 		if (got.Target == "n2") != (c.obstacle == "") || !strings.Contains(got.Obstacle, c.obstacle) {
 			t.Errorf("%s: got %+v, want the obstacle %q", name, got, c.obstacle)
+		}
+	}
+}
+
+func TestTheCopyOfANeglectedJobIsNotUsed(t *testing.T) {
+	const day = 24 * time.Hour
+	for name, c := range map[string]struct {
+		options             string
+		age, offline        time.Duration // of the copy, and since the node's last sign of life
+		isInherited, isUsed bool
+	}{
+		"disabled for an hour":         {options: "\tdisable 1\n", age: time.Hour, isUsed: true},
+		"disabled for two days":        {options: "\tdisable 1\n\tschedule 2099-01-01\n", age: 2 * day},
+		"failing for 23 hours":         {age: 23 * time.Hour, isUsed: true},
+		"failing for 25 hours":         {age: 25 * time.Hour},
+		"no run was due":               {options: "\tschedule 2099-01-01\n", age: 30 * day, isUsed: true},
+		"max-age allows it":            {options: "\tdisable 1\n\tmax-age 4320\n", age: 2 * day, isUsed: true},
+		"it aged after the failure":    {age: 3 * day, offline: 3*day - time.Hour, isUsed: true},
+		"it was old before an upgrade": {options: "\tdisable 1\n", age: 9 * day, isInherited: true, isUsed: true},
+	} {
+		copied := time.Now().Add(-c.age).Unix()
+		tree := map[string]string{
+			".members":                      `{"nodename":"n2","cluster":{"quorate":1},"nodelist":{"n1":{"online":0},"n2":{"online":1}}}`,
+			"nodes/n1/qemu-server/100.conf": "scsi0: local:100/vm-100-disk-0.raw\n",
+			files.LRMStatus("n1"):           fmt.Sprintf(`{"mode":"active","timestamp":%d}`, time.Now().Add(-c.offline).Unix()),
+			"replication.cfg":               "local: 100-0\n\ttarget n2\n" + c.options,
+			"priv/replication/100":          fmt.Sprintf(`{"version":1,"node":"n1","copies":{"n2":{"job":"100-0","time":%d}}}`, copied),
+			inherited.File:                  "ha-old-copy " + copyage.Object(100, copied-1) + "\n",
+		}
+		if c.isInherited {
+			tree[inherited.File] = "ha-old-copy " + copyage.Object(100, copied) + "\n"
+		}
+		got := planLossOfN1(t, "vm:100", tree)
+		if (got.Target == "n2") != c.isUsed || strings.Contains(got.Obstacle, "pvesr activate 100") == c.isUsed {
+			t.Errorf("%s: got %+v, want the copy used: %t", name, got, c.isUsed)
 		}
 	}
 }

@@ -9,8 +9,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
+	"etcpve/agents/kit/host"
+	"etcpve/cfs/format/copyage"
 	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/format/inherited"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
@@ -30,7 +34,7 @@ type Job struct {
 	Schedule string // "" is every 15 minutes
 	Rate     string // MB/s, "" for no limit
 	Storage  string // of the copies; "" for the storage that each volume has
-	MaxAge   int64  // seconds; 0 for no limit
+	MaxAge   int64  // seconds; 0 if the job states none
 	Sync     bool   // the mode is sync
 	Keep     int    // how many older states the copy keeps
 	Verify   int64  // seconds between two comparisons of the whole copy; 0 for never
@@ -167,7 +171,7 @@ func To(jobs []Job, node string) (Job, bool) {
 
 // WhyUnusable says why HA may not recover a guest to a node after the guest's own node has failed at
 // a time; it is "" if HA may. kind and jobs are the guest's.
-func WhyUnusable(r Record, kind layout.Kind, jobs []Job, node string, failed int64) string {
+func WhyUnusable(v *view.View, r Record, kind layout.Kind, jobs []Job, node string, failed int64) string {
 	c := r.Copies[node]
 	j, scheduled := To(jobs, node)
 	switch {
@@ -182,8 +186,21 @@ func WhyUnusable(r Record, kind layout.Kind, jobs []Job, node string, failed int
 		return fmt.Sprintf("its copy of %s is not in sync, and job %s has no max-age that allows a loss", FormatTime(c.Time), j.ID)
 	case j.MaxAge > 0 && failed-c.Time > j.MaxAge:
 		return fmt.Sprintf("its copy of %s is older than the max-age of job %s", FormatTime(c.Time), j.ID)
+	case j.MaxAge == 0 && j.hasNeglected(v, c, failed):
+		return fmt.Sprintf("its copy is of %s, and job %s has been disabled or failing for over a day "+
+			"(after a failure, 'pvesr activate %d' on that node accepts the copy)", FormatTime(c.Time), j.ID, j.VMID)
 	}
 	return ""
+}
+
+// hasNeglected reports whether a copy was too old at a time for a job without max-age. One that was so
+// before an upgrade stays usable.
+func (j Job) hasNeglected(v *view.View, c Copy, at int64) bool {
+	if !copyage.IsNeglected(j.Schedule, j.Disabled, time.Unix(c.Time, 0).In(host.Location()), time.Unix(at, 0)) {
+		return false
+	}
+	list, err := v.Inherited()
+	return err != nil || !list.Has(inherited.HAOldCopy, copyage.Object(j.VMID, c.Time))
 }
 
 // MaintainedCopy returns the volumes of a guest's copy on a node if a job or another cluster keeps

@@ -71,7 +71,8 @@ func TestAReversedJobNeverDuplicatesAnother(t *testing.T) {
 
 func TestOnlyTheCopyOfAVMHasToBeInSync(t *testing.T) {
 	r, jobs := Record{Node: "n1", Copies: map[string]Copy{"n2": {Time: 5}}}, []Job{{ID: "100-0", Target: "n2", Sync: true}}
-	if vm, container := WhyUnusable(r, layout.QEMU, jobs, "n2", 9), WhyUnusable(r, layout.LXC, jobs, "n2", 9); vm == "" || container != "" {
+	tree := view.Dir(t.TempDir())
+	if vm, container := WhyUnusable(tree, r, layout.QEMU, jobs, "n2", 9), WhyUnusable(tree, r, layout.LXC, jobs, "n2", 9); vm == "" || container != "" {
 		t.Errorf("got %q for a VM and %q for a container, want only the VM's stale copy refused", vm, container)
 	}
 }

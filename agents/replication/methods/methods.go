@@ -344,7 +344,7 @@ func (d domain) copies(_ context.Context, c *method.Call) (any, error) {
 			if _, isMember := members.Nodes[node]; members.Cluster && !isMember && node != live && node != replica.Remote {
 				continue
 			}
-			r := describeCopy(g, node, node == live)
+			r := describeCopy(v, g, node, node == live)
 			if own := g.Record.Copies[node]; node != live && own.IsComplete() {
 				setText(r, "lacks", strings.Join(removedByTakeover(v, g.Guest, own), ", "))
 			}
@@ -365,7 +365,7 @@ func removedByTakeover(v *view.View, g layout.Guest, own replica.Copy) []string 
 	return drives.UseCopy(c, own, storages)
 }
 
-func describeCopy(g wanted.Guest, node string, live bool) method.Record {
+func describeCopy(v *view.View, g wanted.Guest, node string, live bool) method.Record {
 	r := method.Record{"guest": g.VMID, "vmtype": string(g.Kind), "node": node, "state": "incomplete"}
 	kept := slices.Clone(g.Record.Kept[node])
 	var stranded []string
@@ -396,7 +396,7 @@ func describeCopy(g wanted.Guest, node string, live bool) method.Record {
 	}
 	age := max(time.Now().Unix()-own.DataTime(), 0)
 	maps.Copy(r, method.Record{"state": "complete", "time": own.DataTime(), "age": age, "volumes": strings.Join(own.Volumes(), ", "),
-		"ha": method.Flag(replica.WhyUnusable(g.Record, g.Kind, g.Jobs, node, time.Now().Unix()) == "")})
+		"ha": method.Flag(replica.WhyUnusable(v, g.Record, g.Kind, g.Jobs, node, time.Now().Unix()) == "")})
 	if own.Diverged {
 		r["state"] = "diverged"
 	}

@@ -12,7 +12,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/replica"
 	"etcpve/agents/kit/wait"
-	"etcpve/cfs/format/calendar"
+	"etcpve/cfs/format/copyage"
 	"etcpve/cfs/layout"
 )
 
@@ -33,9 +33,6 @@ type Job struct {
 func (j Job) IsMirrored() bool {
 	return j.Sync && j.Kind == layout.QEMU && j.Remove == "" && !j.Disabled
 }
-
-// defaultSchedule is that of jobs without one.
-const defaultSchedule = "*/15"
 
 // A State is what a node knows of a job from its runs. Times are seconds since 1970.
 type State struct {
@@ -146,11 +143,7 @@ func (s Scheduler) Next(j Job, state State) int64 {
 
 // eventAfter returns the first time of a job's schedule after another; 0 if there is none.
 func (s Scheduler) eventAfter(j Job, after int64) int64 {
-	event, err := calendar.Parse(cmp.Or(j.Schedule, defaultSchedule))
-	if err != nil {
-		return 0 // the file's definition refuses such a schedule
-	}
-	if next, ok := event.Next(time.Unix(after, 0).In(s.Zone)); ok {
+	if next, ok := copyage.NextRun(j.Schedule, time.Unix(after, 0).In(s.Zone)); ok {
 		return next.Unix()
 	}
 	return 0

@@ -85,7 +85,7 @@ var Replication = &section.Definition{
 		"comment":        text(4096).Help("Free-form comment."),
 		"disable":        boolean().Help("Disable this entry without deleting it. The default is 0."),
 		"keep":           integer(0, 100).Help("Number of older states of the copy that the target node keeps. The default is 0."),
-		"max-age":        integer(1).Help("Maximum age of the copy, in minutes, at which HA still recovers the guest from it. By default there is no limit."),
+		"max-age":        integer(1).Help("Maximum age of the copy, in minutes, at which HA still recovers the guest from it. By default, HA uses no copy whose job has been disabled or failing for over a day."),
 		"mode":           oneOf("async sync").Help("With sync, a write of the VM completes only when the copy has it too. The default is async, which updates the copy on the schedule."),
 		"rate":           number(1).Help("Bandwidth limit of the job, in MB/s."),
 		"remove_job":     oneOf("local full").Help("Remove the job: with full its copy is deleted, and with local the copy is kept."),

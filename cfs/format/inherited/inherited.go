@@ -28,6 +28,8 @@ type Kind string
 const (
 	// HALocalPath is a disk or mount point of an HA guest that names a path without shared=1, and is recovered anyway.
 	HALocalPath Kind = "ha-local-path"
+	// HAOldCopy is the replicated copy of a disabled or failing job, from which HA recovers a guest at any age.
+	HAOldCopy Kind = "ha-old-copy"
 	// SkippedRule is a firewall rule or IP set entry with a missing name that is skipped, instead of failing closed.
 	SkippedRule Kind = "skipped-rule"
 

@@ -1,9 +1,11 @@
 package unsafedefault
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"testing/fstest"
+	"time"
 
 	"etcpve/cfs/format/inherited"
 	"etcpve/cfs/format/view"
@@ -33,4 +35,16 @@ func TestPathsOfHAGuestsAreFound(t *testing.T) {
 		"nodes/n1/lxc/101.conf":         "mp0: /srv,mp=/srv\n",
 		"nodes/n1/lxc/102.conf":         "mp0: /srv,mp=/srv\n",
 	}, "100/scsi1", "101/mp0")
+}
+
+func TestOnlyTheCopiesOfNeglectedJobsAreFound(t *testing.T) {
+	fresh := time.Now().Truncate(time.Second).UTC()
+	expectObjects(t, inherited.HAOldCopy, map[string]string{
+		"ha/resources.cfg":              "vm: 100\n",
+		"nodes/n1/qemu-server/100.conf": "",
+		"replication.cfg": "local: 100-0\n\ttarget n2\n\nlocal: 100-1\n\ttarget n3\n\nlocal: 100-2\n\ttarget n4\n\tdisable\n\n" +
+			"local: 100-3\n\ttarget n5\n\tmax-age 5\n",
+		"priv/replication/100": fmt.Sprintf(`{"copies":{"n2":{"job":"100-0","time":%d},"n3":{"job":"100-1","time":1000000000},`+
+			`"n4":{"job":"100-2","time":%d},"n5":{"job":"100-3","time":1}}}`, fresh.Unix()-60, fresh.Unix()),
+	}, "100/copy-of-2001-09-09T01:46:40Z", "100/copy-of-"+fresh.Format(time.RFC3339))
 }

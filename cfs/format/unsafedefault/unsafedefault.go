@@ -35,6 +35,7 @@ type Place struct {
 // Table has a row for each default.
 var Table = []Default{
 	haLocalPaths,
+	haOldCopies,
 	skippedRules,
 	unfilteredCards,
 	unfilteredTags,
