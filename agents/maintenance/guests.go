@@ -15,12 +15,12 @@ import (
 	guestview "etcpve/agents/guest/view"
 	"etcpve/agents/ha"
 	hafiles "etcpve/agents/ha/files"
-	"etcpve/agents/ha/rules"
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/maintenance/plan"
 	"etcpve/cfs/format/resources"
+	"etcpve/cfs/format/resources/rules"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )

@@ -44,8 +44,8 @@ var readersOfFiles = map[string]string{
 	"maintenance.cfg":               "cfs/format/maintenance",
 	"status.cfg":                    "agents/statistics",
 	"ha/resources.cfg":              "agents/ha",
-	"ha/rules.cfg":                  "agents/ha",
-	"ha/groups.cfg":                 "agents/ha",
+	"ha/rules.cfg":                  "agents/ha cfs/format/resources/rules",
+	"ha/groups.cfg":                 "agents/ha cfs/format/resources/rules",
 	"mapping/pci.cfg":               "agents/qemu agents/cluster",
 	"mapping/usb.cfg":               "agents/qemu agents/cluster",
 	"mapping/directory.cfg":         "agents/qemu agents/cluster",
@@ -223,7 +223,7 @@ var filesOfMethods = map[string]string{
 	`/cluster/ha/resources`: "ha/resources.cfg", `/cluster/options`: "datacenter.cfg", ` /storage`: "storage.cfg", `/cluster/(backup|jobs)|/etcpve/jobs`: "jobs.cfg", `/cluster/replication`: "replication.cfg",
 	`/access/domains(/\{realm\})?$`: "domains.cfg", `/cluster/metrics/server`: "status.cfg", `/cluster/mapping/pci`: "mapping/pci.cfg",
 	`/cluster/mapping/usb`: "mapping/usb.cfg", `/cluster/mapping/dir`: "mapping/directory.cfg", `/cluster/notifications`: "notifications.cfg",
-	`/etcpve/profiles/vm`: noeffect.VM, `/etcpve/profiles/ct`: noeffect.Container,
+	`/etcpve/profiles/vm`: noeffect.VM, `/etcpve/profiles/ct`: noeffect.Container, `/cluster/ha/groups`: "ha/groups.cfg", `/cluster/ha/rules`: "ha/rules.cfg",
 	`/etcpve/alerts`: "alerts.cfg", `/etcpve/maintenance/(policies|update$)`: "maintenance.cfg", `/custom-cpu-models`: "virtual-guest/cpu-models.conf", `/cluster/acme/plugins`: "priv/acme/plugins.cfg", `/etcpve/replication/jobs(/\{vmid\})?$`: "remote-replication.cfg",
 }
 

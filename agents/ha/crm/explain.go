@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"etcpve/agents/ha"
-	"etcpve/agents/ha/rules"
+	"etcpve/cfs/format/resources/rules"
 )
 
 // A Verdict says where a service is or goes, and why not elsewhere.

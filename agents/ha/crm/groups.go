@@ -6,8 +6,8 @@ import (
 	"strconv"
 
 	"etcpve/agents/ha"
-	"etcpve/agents/ha/rules"
 	"etcpve/cfs/format/lazyregexp"
+	"etcpve/cfs/format/resources/rules"
 )
 
 // Rounds until a master tries to convert groups to rules, at first and after

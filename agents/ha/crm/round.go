@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"etcpve/agents/ha"
-	"etcpve/agents/ha/rules"
 	"etcpve/agents/ha/schedule"
+	"etcpve/cfs/format/resources/rules"
 )
 
 // A Memory is what a master knows from one round to the next. Only its status

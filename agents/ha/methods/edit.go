@@ -9,11 +9,11 @@ import (
 
 	"etcpve/agents/ha"
 	"etcpve/agents/ha/files"
-	"etcpve/agents/ha/rules"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/resources/rules"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout"

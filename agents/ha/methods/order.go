@@ -11,9 +11,9 @@ import (
 	"etcpve/agents/guest/placement"
 	"etcpve/agents/ha"
 	"etcpve/agents/ha/files"
-	"etcpve/agents/ha/rules"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/resources"
+	"etcpve/cfs/format/resources/rules"
 	"etcpve/cfs/format/view"
 )
 

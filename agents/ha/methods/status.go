@@ -10,10 +10,10 @@ import (
 
 	"etcpve/agents/ha"
 	"etcpve/agents/ha/files"
-	"etcpve/agents/ha/rules"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format"
+	"etcpve/cfs/format/resources/rules"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout"

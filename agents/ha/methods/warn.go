@@ -9,10 +9,10 @@ import (
 
 	"etcpve/agents/guest/placement"
 	"etcpve/agents/ha"
-	"etcpve/agents/ha/rules"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/replica"
 	"etcpve/agents/kit/sample"
+	"etcpve/cfs/format/resources/rules"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
