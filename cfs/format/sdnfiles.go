@@ -47,6 +47,7 @@ func (c *Checker) In(t Tree) *Checker {
 	if r, ok := c.reader.(*user.Reader); ok {
 		r.CheckToken, _ = tokenpolicy.ForSave(t, time.Now) // a file that cannot be read must not keep root from revoking access
 	}
+	c.addHARules(t)
 	return c
 }
 

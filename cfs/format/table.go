@@ -85,10 +85,10 @@ var table = []*File{
 	firewallFile(layout.HostFirewallPath("{node}"), firewall.Host, Node),
 	firewallFile("sdn/firewall/{name}.fw", firewall.VNet),
 
-	withAgent(sectioned(resources.File, definitions.HAResources, HAResource,
+	haResourcesFile(sectioned(resources.File, definitions.HAResources, HAResource,
 		key{name: sectionID, to: Guest, onDelete: Remove, need: Required},
 		key{name: "group", to: HAGroup, onDelete: Refuse, need: Needed})),
-	sectioned("ha/rules.cfg", definitions.HARules, HARule,
+	sectioned(resources.RulesFile, definitions.HARules, HARule,
 		key{name: "resources", to: HAResource, onDelete: Remove, need: Optional},
 		key{name: "resources", to: Guest, onDelete: Remove},
 		key{name: "nodes", to: Node, need: Optional}),

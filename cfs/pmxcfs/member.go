@@ -182,7 +182,11 @@ func (d *daemon) members() virtual.Cluster {
 // check returns what judges a save: the format of the file, and for the
 // cluster's definition and gossip key also the cluster.
 func (d *daemon) check(path string) review.Checker {
-	c := format.NewChecker(path).In(view.New(d.tree.FS()))
+	files := view.New(d.tree.FS())
+	if format.NeedsMembers(path) {
+		files = files.With(map[string][]byte{".members": virtual.Members(d.o.node, d.members())})
+	}
+	c := format.NewChecker(path).In(files)
 	if path == layout.GossipKey {
 		return both{c, d.cluster.ReviewGossipKey()}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"etcpve/cfs/format/hacheck"
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
@@ -17,7 +18,8 @@ import (
 var stateOfPower = map[string]string{"running": "started", "stopped": "stopped"}
 
 // withPresentStates changes the HA resources of a backup so that they start and stop no guest. Each
-// keeps its present state, or takes that of its power file. Without either, HA ignores it.
+// keeps its present state, or takes that of its power file. Without either, or on an offline node
+// where HA does not manage it yet, HA ignores it.
 func (r restoration) withPresentStates(backup []byte) ([]byte, error) {
 	tree := view.Dir(r.mount)
 	text, err := tree.Text(resources.File)
@@ -27,6 +29,9 @@ func (r restoration) withPresentStates(backup []byte) ([]byte, error) {
 		vmid, _ := layout.ParseVMID(name) // the save refuses another name
 		power, failure := tree.Power(vmid)
 		state := cmp.Or(present[id], stateOfPower[power], "ignored")
+		if !hacheck.MayAdd(tree, id) {
+			state = "ignored"
+		}
 		if saved.Managed(id) && saved[id] != state {
 			failure = errors.Join(failure, result.Set(name, "state", state))
 			r.say("%s has the HA state %s; 'ha-manager set %[1]s --state %[3]s' gives it that of the backup", id, state, saved[id])

@@ -1,13 +1,12 @@
 package crm
 
 import (
-	"encoding/json"
 	"slices"
 	"strconv"
-	"strings"
 
 	"etcpve/agents/ha"
 	"etcpve/agents/ha/schedule"
+	"etcpve/cfs/format/hacheck"
 )
 
 // An order is one line of ha/crm_commands, taken apart.
@@ -44,19 +43,10 @@ func hasDisarmMode(o order) bool {
 	return o.args[0] == string(ha.DisarmFreeze) || o.args[0] == string(ha.DisarmIgnore)
 }
 
-// wordsOf splits a command. Proxmox VE 9.3 writes a migration with options as JSON; HA chooses those itself here.
-func wordsOf(line string) []string {
-	var motion struct{ Task, SID, Node string }
-	if json.Unmarshal([]byte(line), &motion) == nil && motion.Task != "" {
-		return []string{motion.Task, motion.SID, motion.Node}
-	}
-	return strings.Fields(line)
-}
-
 // obey carries out all queued commands.
 func (r *round) obey() {
 	for _, line := range r.view.Commands {
-		words := wordsOf(line)
+		words := hacheck.Words(line)
 		if len(words) == 0 {
 			continue
 		}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"etcpve/agents/ha"
+	"etcpve/cfs/format/hacheck"
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
@@ -25,10 +26,10 @@ import (
 // Places below the root of the tree.
 const (
 	Resources = resources.File
-	Rules     = "ha/rules.cfg"
+	Rules     = resources.RulesFile
 	Groups    = "ha/groups.cfg"
 	Status    = resources.StatusFile
-	Commands  = "ha/crm_commands"
+	Commands  = hacheck.CommandsFile
 )
 
 // A Tree is a mounted cluster file system, or any directory laid out like it.
@@ -161,9 +162,15 @@ func (t Tree) Change(ctx context.Context, name string, change func(text string) 
 	return draft.Edit(ctx, path, 0o640, change)
 }
 
-// Queue adds a command for the master.
+// Queue adds a command for the master, unless that would drop it.
 func (t Tree) Queue(ctx context.Context, command string) error {
-	return t.Change(ctx, Commands, func(text string) (string, error) { return text + command + "\n", nil })
+	return t.Change(ctx, Commands, func(queued string) (string, error) {
+		before, after := view.Dir(t.Root).With(map[string][]byte{Commands: []byte(queued)}), queued+command+"\n"
+		if refused := hacheck.Orders(before, after); refused != nil {
+			return "", errors.New(refused[0].Message)
+		}
+		return after, nil
+	})
 }
 
 // Queued returns the commands that wait for the master.

@@ -12,10 +12,12 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/format/hacheck"
 	"etcpve/cfs/format/refs"
 	"etcpve/cfs/format/resources/rules"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
@@ -47,13 +49,12 @@ func (d domain) add(ctx context.Context, c *method.Call) error {
 		return fmt.Errorf("service '%s' is not of type '%s'", sid, asked)
 	}
 	d.warnOfRecovery(c, sid)
-	d.warnOfOfflineNode(c, sid)
 	return d.edit(ctx, files.Resources, func(file *section.Document) error {
 		if err := file.Add(kind, id); err != nil {
 			return fmt.Errorf("service '%s' is already an HA resource", sid)
 		}
 		return put(file, id, c, "sid")
-	})
+	}, d.newResources)
 }
 
 func (d domain) set(ctx context.Context, c *method.Call) error {
@@ -63,7 +64,15 @@ func (d domain) set(ctx context.Context, c *method.Call) error {
 		status, _ := d.Status()
 		d.warnIfStuck(c, sid, status)
 	}
-	return d.edit(ctx, files.Resources, func(file *section.Document) error { return put(file, id, c, "sid") })
+	return d.edit(ctx, files.Resources, func(file *section.Document) error { return put(file, id, c, "sid") }, d.newResources)
+}
+
+// newResources is the judge of the guests that a change puts under HA.
+func (d domain) newResources(file *section.Document) (all []string) {
+	for _, e := range hacheck.Resources(view.Dir(d.Root), file.String(), true) {
+		all = append(all, e.Message)
+	}
+	return all
 }
 
 func (d domain) remove(ctx context.Context, c *method.Call) error {

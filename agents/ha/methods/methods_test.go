@@ -17,7 +17,7 @@ func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
 func TestServicesUnderHighAvailability(t *testing.T) {
 	denied := `null,"message":"Permission check failed (/, Sys.`
 	tree := resttest.NewTree(t)
-	tree.Put(".members", `{"nodename":"n1","cluster":{"quorate":1},"nodelist":{"n1":{"online":1,"ip":"10.0.0.1"},"n2":{"online":0}}}`)
+	tree.Put(".members", `{"nodename":"n1","cluster":{"quorate":1},"nodelist":{"n1":{"online":1,"ip":"10.0.0.1"},"n2":{"online":1}}}`)
 	tree.Put("nodes/n1/qemu-server/100.conf", "")
 	tree.Put("nodes/n2/lxc/101.conf", "")
 	tree.Put("ha/resources.cfg", "vm: 100\n\tmax_restart 2\n")

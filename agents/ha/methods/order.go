@@ -86,7 +86,7 @@ func (d domain) enableMaintenance(ctx context.Context, c *method.Call) error {
 	return d.order("enable-node-maintenance", "node")(ctx, c)
 }
 
-// motion queues the motion of a service, unless a rule forbids it or the node lacks a storage,
+// motion queues the motion of a service, unless the master would drop it or the node lacks a storage,
 // and answers with what moves with it.
 func (d domain) motion(verb string) func(context.Context, *method.Call) (any, error) {
 	queue := d.order(verb, "sid", "node")
@@ -104,27 +104,23 @@ func (d domain) motion(verb string) func(context.Context, *method.Call) (any, er
 		if err := cmp.Or(e1, e2); err != nil {
 			return nil, err
 		}
-		blocking, along := company(sid, node, constraints, status)
-		if len(blocking) > 0 {
-			return nil, fmt.Errorf("cannot %s service '%s' to node '%s': negative affinity with %s there", verb, sid, node, strings.Join(blocking, ", "))
-		}
-		if d.isLRMStopped(node) {
-			return nil, fmt.Errorf("cannot %s service '%s' to node '%s': pve-ha-lrm is stopped there", verb, sid, node)
-		}
 		verdict := d.checkOtherNodes(sid, placement.Migration)[node]
 		if verdict.MissingStorages != nil {
 			return nil, fmt.Errorf("cannot %s service '%s' to node '%s': it lacks the storage %s", verb, sid, node, strings.Join(verdict.MissingStorages, ", "))
+		}
+		if err := queue(ctx, c); err != nil {
+			return nil, err
 		}
 		if why := verdict.Obstacle(); why != "" { // it may not hold for a stopped guest, or be over by then
 			c.Warnf("warning: service '%s': node %s %s", sid, node, why)
 		}
 		r := method.Record{"sid": sid, "requested-node": node}
-		if len(along) > 0 {
+		if along := companions(sid, node, constraints, status); len(along) > 0 {
 			r["comigrated-resources"] = along
 		}
 		d.warnIfStuck(c, sid, status)
 		d.warnOfReturn(c, sid, node, constraints, status)
-		return r, queue(ctx, c)
+		return r, nil
 	}
 }
 
@@ -137,20 +133,14 @@ func (d domain) readConstraints() (rules.Constraints, error) {
 	return rules.Derive(sound), cmp.Or(e1, e2)
 }
 
-// company returns the services on a node that a service has to avoid, and those
-// elsewhere that move there with it.
-func company(sid, node string, constraints rules.Constraints, status ha.ManagerStatus) (blocking, along []string) {
-	for _, other := range constraints.Apart(sid) {
-		if s := status.Services[other]; s != nil && s.Node == node && (s.Target == "" || s.Target == node) {
-			blocking = append(blocking, "'"+other+"'")
-		}
-	}
+// companions returns the services on other nodes that move to a node with a service.
+func companions(sid, node string, constraints rules.Constraints, status ha.ManagerStatus) (along []string) {
 	for _, other := range constraints.Together(sid) {
 		if s := status.Services[other]; s != nil && s.Node != node && s.Target != node {
 			along = append(along, "'"+other+"'")
 		}
 	}
-	return blocking, along
+	return along
 }
 
 // managed is the service a call names, which has to be under the care of HA.

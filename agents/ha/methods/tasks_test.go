@@ -21,8 +21,8 @@ func TestTasksPassWishesOn(t *testing.T) {
 		file, want string // without a file, an error
 	}{
 		{Start, "100", nil, files.Resources, "vm: 100\n\tstate started\n\n"},
-		{Stop, "100", map[string]string{"timeout": "60"}, files.Commands, "stop vm:100 60\n"},
-		{Migrate, "100", map[string]string{"target": "n2"}, files.Commands, "stop vm:100 60\nmigrate vm:100 n2\n"},
+		{Migrate, "100", map[string]string{"target": "n2"}, files.Commands, "migrate vm:100 n2\n"},
+		{Stop, "100", map[string]string{"timeout": "60"}, files.Commands, "migrate vm:100 n2\nstop vm:100 60\n"},
 		{Start, "101", nil, "", ""},
 	} {
 		err := Tasks(tr.Root)[c.kind](t.Context(), task.Request{Type: c.kind, ID: c.id, Params: c.params}, &task.Log{})

@@ -54,18 +54,6 @@ func (d domain) warnOfRecovery(c *method.Call, sid string) {
 	}
 }
 
-// warnOfOfflineNode warns that a new service will be recovered from a node whose watchdog may not be armed.
-// A file that cannot be read costs only the warning.
-func (d domain) warnOfOfflineNode(c *method.Call, sid string) {
-	id, _ := layout.ParseVMID(vmid(sid))
-	g, found, e1 := view.Dir(d.Root).Locate(id)
-	members, e2 := d.Members()
-	if errors.Join(e1, e2) == nil && found && !members.Online[g.Node] {
-		c.Warnf("warning: node %s is offline, so HA will soon start service '%s' elsewhere; if the node still runs it, it then runs twice: "+
-			"power the node off, or run 'ha-manager remove %[2]s' now", g.Node, sid)
-	}
-}
-
 // warnOfReturn warns if a rule will take a service from a node again.
 func (d domain) warnOfReturn(c *method.Call, sid, target string, constraints rules.Constraints, status ha.ManagerStatus) {
 	configured, _ := d.Configured() // with mistakes come the resources

@@ -143,7 +143,8 @@ func TestMotionMindsTheRules(t *testing.T) {
 			t.Fatalf("%s: %s", line, got)
 		}
 	}
-	status := `{"service_status":{"vm:100":{"state":"started","node":"n1"},"vm:101":{"state":"started","node":"n2"},"ct:102":{"state":"started","node":"n1"}}}`
+	status := `{"node_status":{"n1":"online","n2":"online","n3":"online"},` +
+		`"service_status":{"vm:100":{"state":"started","node":"n1"},"vm:101":{"state":"started","node":"n2"},"ct:102":{"state":"started","node":"n1"}}}`
 	if err := tr.Write(files.Status, status); err != nil {
 		t.Fatal(err)
 	}
@@ -206,13 +207,11 @@ func TestCommandsWarnOfWhatHAWillDo(t *testing.T) {
 	for _, c := range [][2]string{
 		{"add 100", ""},
 		{"add 110", ""},
-		{"add 111", "warning: node n3 is offline, so HA will soon start service 'vm:111' elsewhere; if the node still runs it, it then runs twice: " +
-			"power the node off, or run 'ha-manager remove vm:111' now\n"},
+		{"add 111", ""},
 		{"relocate 111 n2", isFrozen},
 		{"set 111 --state started", isFrozen},
 		{"set 111 --state ignored", ""},
 		{"set 110 --state started", inError},
-		{"migrate 110 n2", inError},
 		{"set 110 --state disabled", ""},
 		{"add 101", "warning: service 'vm:101' may not survive the loss of its node: n1 may lack the local CD image local:iso/x.iso\n"},
 		{"migrate 100 n2", "warning: HA will move service 'vm:100' off node n2 again, because a node affinity rule prefers node n1\n"},
@@ -222,6 +221,34 @@ func TestCommandsWarnOfWhatHAWillDo(t *testing.T) {
 		if code := New(tr.Root).Run(t.Context(), strings.Fields(c[0]), nil, &out, &out); code != 0 || out.String() != c[1] {
 			t.Errorf("%s: got %d, %q; want %q", c[0], code, &out, c[1])
 		}
+	}
+}
+
+func TestWhatHAWouldDropOrRunTwiceIsRefused(t *testing.T) {
+	tr := tree(t)
+	const managed = "vm: 100\n\nct: 102\n\tstate ignored\n"
+	for name, text := range map[string]string{
+		".members":      `{"nodename":"n1","cluster":{"quorate":1},"nodelist":{"n1":{"online":1},"n2":{"online":0},"n3":{"online":0}}}`,
+		files.Resources: managed, files.Status: `{"service_status":{"vm:100":{"node":"n1","state":"error"}}}`,
+	} {
+		if err := tr.Write(name, text); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for line, want := range map[string]string{
+		"add 101":                 "node n2 is offline and may still run it",
+		"set 102 --state started": "node n3 is offline and may still run it",
+		"migrate 100 n2":          "it is in the state error",
+		"relocate 102 n1":         "HA does not manage it",
+	} {
+		var out strings.Builder
+		if code := New(tr.Root).Run(t.Context(), strings.Fields(line), nil, &out, &out); code == 0 || !strings.Contains(out.String(), want) {
+			t.Errorf("%s: got %d, %q; want the error %q", line, code, &out, want)
+		}
+	}
+	queued, _ := tr.Read(files.Commands)
+	if now, _ := tr.Read(files.Resources); now != managed || queued != "" {
+		t.Errorf("got the resources %q and the commands %q, want no change", now, queued)
 	}
 }
 

@@ -125,7 +125,8 @@ func TestCheckReadsNoOtherGuest(t *testing.T) {
 		t.Fatal(p, err)
 	}
 	sameLines(t, reads.Dirs(), "nodes")
-	sameLines(t, reads.Files(), "corosync.conf", "firewall/100.fw", "firewall/cluster.fw", "ha/resources.cfg", vm100, "nodes/n1/qemu-server/2000.conf", "storage.cfg")
+	sameLines(t, reads.Files(), ".members", "corosync.conf", "firewall/100.fw", "firewall/cluster.fw", "ha/manager_status", "ha/resources.cfg",
+		vm100, "nodes/n1/qemu-server/2000.conf", "storage.cfg")
 }
 
 // BenchmarkCheck checks four saves as a tool does, and updates the index and reads the findings as pmxcfs does.

@@ -5,6 +5,7 @@ package resources
 import (
 	"cmp"
 	"strconv"
+	"strings"
 
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout"
@@ -12,6 +13,9 @@ import (
 
 // File is what Parse reads, relative to /etc/pve.
 const File = "ha/resources.cfg"
+
+// RulesFile says where and beside what they may run.
+const RulesFile = "ha/rules.cfg"
 
 // Services are the states that are asked for, by service: "vm:100", "ct:101".
 type Services map[string]string
@@ -33,6 +37,16 @@ func ID(kind layout.Kind, vmid uint32) string {
 		prefix = "ct:"
 	}
 	return prefix + strconv.FormatUint(uint64(vmid), 10)
+}
+
+// Guest is the inverse of ID. The VMID is 0 for an invalid name.
+func Guest(id string) (layout.Kind, uint32) {
+	prefix, number, _ := strings.Cut(id, ":")
+	vmid, _ := layout.ParseVMID(number)
+	if prefix == "ct" {
+		return layout.LXC, vmid
+	}
+	return layout.QEMU, vmid
 }
 
 // Named reports whether a service stands in the file, whatever is asked for.
