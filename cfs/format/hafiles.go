@@ -1,42 +1,12 @@
 package format
 
 import (
-	"strings"
-
 	"etcpve/cfs/format/hacheck"
 	"etcpve/cfs/format/resources"
+	harules "etcpve/cfs/format/resources/rules"
+	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/text"
 )
-
-// A contentRule judges the lines of a file together. If they are not complete, it returns only what no later line cures.
-type contentRule func(content string, isComplete bool) []text.Error
-
-// A ruleReader adds a rule to the reader of a file.
-type ruleReader struct {
-	lines   reader
-	rule    contentRule
-	content strings.Builder
-}
-
-// Line takes the next line.
-func (r *ruleReader) Line(l text.Line) {
-	r.lines.Line(l)
-	r.content.WriteString(l.Raw())
-}
-
-// Problems returns what is wrong with the lines read so far.
-func (r *ruleReader) Problems() []text.Error {
-	if r.content.Len() > longestEarly {
-		return r.lines.Problems()
-	}
-	return withRules(r.lines.Problems(), func() []text.Error { return r.rule(r.content.String(), false) })
-}
-
-// End returns everything that is wrong, and what is only doubtful.
-func (r *ruleReader) End() (refused, warnings []text.Error) {
-	refused, warnings = r.lines.End()
-	return withRules(refused, func() []text.Error { return r.rule(r.content.String(), true) }), warnings
-}
 
 // NeedsMembers reports whether the tree that is given to Checker.In for a path must have the file .members.
 func NeedsMembers(path string) bool { return path == resources.File || path == hacheck.CommandsFile }
@@ -58,4 +28,16 @@ func haResourcesFile(f *File) *File {
 		return hacheck.Resources(before, content, true), err
 	}}
 	return f
+}
+
+// refuseFalseDisable refuses "disable 0" in an HA rule. A file that has such a line may keep it.
+func refuseFalseDisable(content string, _ bool) (refused []text.Error) {
+	for _, s := range section.ParseDocument(content, "").Sections {
+		if e, found := harules.FalseDisable(s); found {
+			const message = "this line disables the rule whatever its value; delete it to enable the rule, or write 'disable 1'"
+			refused = append(refused, text.Error{File: resources.RulesFile, Line: e.Line, Column: e.Column, Key: e.Key, Message: message,
+				Unknown: text.Unknown{Name: "disable: 0", Warning: message}})
+		}
+	}
+	return refused
 }

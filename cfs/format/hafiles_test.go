@@ -72,3 +72,27 @@ func TestAnIgnoredResourceMayBeWrittenLineByLine(t *testing.T) {
 		}
 	}
 }
+
+// expectSave compares what a save over a content is refused for with a text, which is "" if it passes.
+func expectSave(t *testing.T, path, before, after, want string) {
+	t.Helper()
+	refused, _ := format.CheckSave(clusterWith(map[string]string{path: before}), path, []byte(after))
+	got := ""
+	for _, e := range refused {
+		got += e.Error()
+	}
+	if (got == "") != (want == "") || !strings.Contains(got, want) {
+		t.Errorf("%q over %q: got %q, want %q", after, before, got, want)
+	}
+}
+
+func TestANewDisableZeroInAnHARuleIsRefused(t *testing.T) {
+	const path, rule = "ha/rules.cfg", "node-affinity: home\n\tresources vm:100\n\tnodes n1\n"
+	expectSave(t, path, rule, rule+"\tdisable 0\n", ":4:10: disable: this line disables the rule")
+	expectSave(t, path, rule+"\tdisable 1\n", rule+"\tdisable no\n", "this line disables the rule")
+	expectSave(t, path, rule, rule+"\tdisable 1\n", "")
+	expectSave(t, path, rule+"\tdisable 0\n", rule+"\tstrict 1\n\tdisable 0\n", "")
+	if format.NewChecker(path).Write([]byte(rule+"\tdisable 0\n")) == nil {
+		t.Error("the write has passed, so a shell would report no error")
+	}
+}

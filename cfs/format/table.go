@@ -88,10 +88,10 @@ var table = []*File{
 	haResourcesFile(sectioned(resources.File, definitions.HAResources, HAResource,
 		key{name: sectionID, to: Guest, onDelete: Remove, need: Required},
 		key{name: "group", to: HAGroup, onDelete: Refuse, need: Needed})),
-	sectioned(resources.RulesFile, definitions.HARules, HARule,
+	withRule(sectioned(resources.RulesFile, definitions.HARules, HARule,
 		key{name: "resources", to: HAResource, onDelete: Remove, need: Optional},
 		key{name: "resources", to: Guest, onDelete: Remove},
-		key{name: "nodes", to: Node, need: Optional}),
+		key{name: "nodes", to: Node, need: Optional}), refuseFalseDisable),
 	sectioned("ha/groups.cfg", definitions.HAGroups, HAGroup, key{name: "nodes", to: Node, need: Optional}),
 
 	withAgent(sectioned("jobs.cfg", definitions.Jobs, Job,

@@ -30,7 +30,7 @@ var HARules = &section.Definition{
 	ID: named("pve-configid"),
 	Base: schema.Keys{
 		"comment":   text(4096).Help("Free-form comment."),
-		"disable":   boolean().Help("Disable this entry without deleting it. The default is 0."),
+		"disable":   boolean().Help("Disable the rule without deleting it. To enable it, delete the line: the value 0 is refused."),
 		"resources": required(named("pve-ha-resource-id-list")).Help("HA resources to which the rule applies, such as vm:100,ct:101."),
 	},
 	Isolated: true,

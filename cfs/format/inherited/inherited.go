@@ -30,6 +30,8 @@ const (
 	HALocalPath Kind = "ha-local-path"
 	// HAOldCopy is the replicated copy of a disabled or failing job, from which HA recovers a guest at any age.
 	HAOldCopy Kind = "ha-old-copy"
+	// HARuleDisableZero is an HA rule that the line "disable 0" disables.
+	HARuleDisableZero Kind = "ha-rule-disable-0"
 	// SkippedRule is a firewall rule or IP set entry with a missing name that is skipped, instead of failing closed.
 	SkippedRule Kind = "skipped-rule"
 

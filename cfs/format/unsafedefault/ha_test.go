@@ -48,3 +48,9 @@ func TestOnlyTheCopiesOfNeglectedJobsAreFound(t *testing.T) {
 			`"n4":{"job":"100-2","time":%d},"n5":{"job":"100-3","time":1}}}`, fresh.Unix()-60, fresh.Unix()),
 	}, "100/copy-of-2001-09-09T01:46:40Z", "100/copy-of-"+fresh.Format(time.RFC3339))
 }
+
+func TestRulesThatZeroDisablesAreFound(t *testing.T) {
+	expectObjects(t, inherited.HARuleDisableZero, map[string]string{
+		"ha/rules.cfg": "node-affinity: a\n\tdisable 0\n\nnode-affinity: b\n\tdisable 1\n\nnode-affinity: c\n\tdisable\n\nnode-affinity: d\n\tdisable no\n",
+	}, "a", "d")
+}

@@ -36,6 +36,7 @@ type Place struct {
 var Table = []Default{
 	haLocalPaths,
 	haOldCopies,
+	haRulesDisabledByZero,
 	skippedRules,
 	unfilteredCards,
 	unfilteredTags,

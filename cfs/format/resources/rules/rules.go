@@ -79,6 +79,16 @@ func parseRule(s section.Section) (r Rule, err error) {
 	return r, definitions.HARules.WhyStopped(s)
 }
 
+// FalseDisable returns the line of a rule that says "disable 0" or "disable no", and yet disables it.
+func FalseDisable(s section.Section) (line section.Entry, found bool) {
+	for _, e := range s.Entries {
+		if truth, isBool := schema.ParseBool(e.Value); e.Key == "disable" && isBool && !truth {
+			return e, true
+		}
+	}
+	return line, false
+}
+
 // parseNodes reads a list of node or node:priority.
 func parseNodes(value string) (map[string]int, error) {
 	nodes := map[string]int{}
