@@ -73,7 +73,7 @@ func (n *node) edits() map[string]edit {
 		"trash":       {files: files(oldEntry+".info", oldEntryInfo, "datacenter.cfg", "trash-days: 1\n")},
 		"wishes":      {files: files("nodes/n1/qemu-server/120.conf", "scsi1: local:0.01\n")},
 
-		"remote-replication": {files: files("remote-replication.cfg", "guest: 110\n\tremote absent\n")},
+		"remote-replication": {files: files("remote-replication.cfg", "guest: 110\n\tremote absent\n\tunreachable start\n")},
 	}
 }
 

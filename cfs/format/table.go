@@ -110,7 +110,8 @@ var table = []*File{
 		key{name: sectionID, in: "local", to: Guest, onDelete: Remove, need: Required},
 		key{name: "source", to: Node, need: Optional},
 		key{name: "target", to: Node, need: Needed})),
-	withAgent(sectioned("remote-replication.cfg", definitions.RemoteReplication, RemoteJob, key{name: sectionID, to: Guest, onDelete: Remove, need: Required})),
+	withAgent(withRule(sectioned(definitions.RemoteReplicationFile, definitions.RemoteReplication, RemoteJob,
+		key{name: sectionID, to: Guest, onDelete: Remove, need: Required}), requireUnreachable)),
 
 	sectioned("mapping/pci.cfg", definitions.PCIMappings, PCIMapping, mappedNode),
 	sectioned("mapping/usb.cfg", definitions.USBMappings, USBMapping, mappedNode),

@@ -43,7 +43,7 @@ func ForgetPair(tree string, vmid uint32) error {
 }
 
 // RemoteFile has the jobs that replicate to other clusters, relative to the tree.
-const RemoteFile = "remote-replication.cfg"
+const RemoteFile = definitions.RemoteReplicationFile
 
 // A RemoteJob is a section of remote-replication.cfg.
 type RemoteJob struct {

@@ -38,6 +38,7 @@ func (n Node) Methods() []method.Method {
 	ask := func(verb, name, tool, text string, needs []method.Need) method.Method {
 		return method.Method{At: verb, Tool: "pvesr " + tool, Text: text, Needs: needs, Keys: tasks.Parameters(name), Do: n.startTask(name)}
 	}
+	unreachable := *k.Keys(false)["unreachable"]
 	test := ask("POST"+guests+"/{vmid}/test", "standbytest", "test-start <vmid> <newid>",
 		"Start a clone of a standby with its network devices disconnected. The standby and its job are not affected.", append(on("VM.Clone"), method.On("/vms/{newid}", "VM.Allocate")...))
 	test.Authorize = n.mayTest
@@ -51,7 +52,7 @@ func (n Node) Methods() []method.Method {
 		{At: "GET" + jobs, Tool: "pvesr remote-job list", Text: "List the jobs that replicate guests to other clusters.", Columns: "vmid remote target-vmid schedule disable",
 			Do: k.List(func(c *method.Call, id string) bool { return c.Can("/vms/"+id, "VM.Audit") })},
 		{At: "POST" + jobs, Tool: "pvesr remote-job create <vmid> <remote>", Text: "Create a job that replicates a guest to another cluster.", Needs: change,
-			Do: method.Silent(n.addJob), Keys: k.Keys(false).With(schema.Keys{"vmid": vmid})},
+			Do: method.Silent(n.addJob), Keys: k.Keys(false).With(schema.Keys{"vmid": vmid, "unreachable": unreachable.Must()})},
 		{At: "PUT" + jobs + "/{vmid}", Tool: "pvesr remote-job update <vmid>", Text: "Change a job that replicates a guest to another cluster.", Needs: change, Do: method.Silent(k.Set), Keys: k.Keys(true)},
 		{At: "DELETE" + jobs + "/{vmid}", Tool: "pvesr remote-job delete <vmid>", Text: "Remove a job, and destroy its standby in the other cluster. The guest's node does that in the background.",
 			Needs: change, Do: method.Silent(n.deleteJob), Keys: schema.Keys{

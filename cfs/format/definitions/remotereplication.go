@@ -5,6 +5,9 @@ import (
 	"etcpve/cfs/format/section"
 )
 
+// RemoteReplicationFile is the path of RemoteReplication.
+const RemoteReplicationFile = "remote-replication.cfg"
+
 // RemoteReplication is remote-replication.cfg: guests that have a standby copy in another cluster.
 var RemoteReplication = &section.Definition{
 	StopsAt: section.OnlyKeys("target-vmid", "unreachable"),
@@ -21,8 +24,8 @@ var RemoteReplication = &section.Definition{
 		"target-storage": named("storage-pair-list").Help(
 			"Storages in the other cluster: SOURCE:TARGET pairs, or a single storage for all remaining volumes. By default the IDs stay the same."),
 		"target-vmid": integer(100, 999999999).Help("VMID of the standby in the other cluster. The default is the guest's own."),
-		"unreachable": oneOf("start wait").Else("start").Help(
-			"Whether the guest may start while the other cluster cannot tell if it has taken over: start (the default) risks that the guest runs in both clusters, and wait keeps it stopped."),
+		"unreachable": oneOf("start wait").Help(
+			"Whether the guest may start while the other cluster cannot tell if it has taken over: start risks that the guest runs in both clusters, and wait keeps it stopped. A new job must state it."),
 		"verify-days": integer(0, 3650).Help("Days after which a run compares the whole standby with the guest's volumes, or 0 for never. The default is 7."),
 	},
 	Types: kinds(map[string]string{

@@ -32,6 +32,8 @@ const (
 	HAOldCopy Kind = "ha-old-copy"
 	// HARuleDisableZero is an HA rule that the line "disable 0" disables.
 	HARuleDisableZero Kind = "ha-rule-disable-0"
+	// RemoteJobStarts is a job of replication to another cluster without the key unreachable, whose guest starts without an answer.
+	RemoteJobStarts Kind = "remote-job-starts"
 	// SkippedRule is a firewall rule or IP set entry with a missing name that is skipped, instead of failing closed.
 	SkippedRule Kind = "skipped-rule"
 

@@ -54,3 +54,9 @@ func TestRulesThatZeroDisablesAreFound(t *testing.T) {
 		"ha/rules.cfg": "node-affinity: a\n\tdisable 0\n\nnode-affinity: b\n\tdisable 1\n\nnode-affinity: c\n\tdisable\n\nnode-affinity: d\n\tdisable no\n",
 	}, "a", "d")
 }
+
+func TestRemoteJobsWithoutUnreachableAreFound(t *testing.T) {
+	expectObjects(t, inherited.RemoteJobStarts, map[string]string{
+		"remote-replication.cfg": "guest: 100\n\tremote dr\n\nguest: 101\n\tremote dr\n\tunreachable start\n",
+	}, "100")
+}

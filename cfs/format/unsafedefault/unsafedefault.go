@@ -37,6 +37,7 @@ var Table = []Default{
 	haLocalPaths,
 	haOldCopies,
 	haRulesDisabledByZero,
+	remoteJobsThatStart,
 	skippedRules,
 	unfilteredCards,
 	unfilteredTags,

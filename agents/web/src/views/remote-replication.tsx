@@ -135,7 +135,7 @@ function Jobs({ vmid }: { vmid?: number }) {
 				"target-vmid": (job) => textOf(job["target-vmid"] ?? job.vmid),
 			}}
 			form={{ body: (editor) => <JobFields {...editor} vmid={vmid} />, manual, brief: true, wide: true, labels: { vmid: t("guest") } }}
-			add={{ begin: { schedule: "*/15", vmid: textOf(vmid) } }}
+			add={{ begin: { schedule: "*/15", unreachable: "wait", vmid: textOf(vmid) } }}
 			remove={remove}
 			actions={(job) => [may("VM.Replicate") && { name: t("runNow"), act: () => run(describe(job), "POST", fill(`${base}/jobs/{vmid}/run`, job)) }]}
 		/>
