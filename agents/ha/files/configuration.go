@@ -9,6 +9,7 @@ import (
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/ha"
+	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/property"
 	"etcpve/cfs/format/resources"
@@ -70,9 +71,8 @@ func (t Tree) guests() ([]layout.Guest, error) {
 	return guestkit.All(t.Root)
 }
 
-// Configured returns the configured resources whose guest exists. An option
-// that cannot be understood is left at its default, and is one of the Mistakes
-// that come with the resources.
+// Configured returns the configured resources whose guest exists. One with an unknown state or group is ignored,
+// and another invalid option keeps its default. Both are Mistakes that come with the resources.
 func (t Tree) Configured() (map[string]ha.Resource, error) {
 	text, err := t.Read(Resources)
 	if err != nil {
@@ -92,21 +92,33 @@ func (t Tree) Configured() (map[string]ha.Resource, error) {
 		if home(sid) == "" {
 			continue
 		}
-		r := ha.DefaultResource
-		for _, e := range s.Entries {
-			if set := options[e.Key]; set == nil || set(&r, e.Value) {
-				continue
-			}
-			effect := "using the default"
-			if e.Key == "state" { // it may mean that the guest must not run
-				r.Request, effect = ha.WantIgnored, "so HA leaves the guest alone"
-			}
-			mistakes = append(mistakes, fmt.Sprintf("%s: line %d: %s: %s: '%s' is not valid, %s", Resources, e.Line, sid, e.Key, e.Value, effect))
+		r, wrong := parseResource(s)
+		for _, text := range wrong {
+			mistakes = append(mistakes, fmt.Sprintf("%s: %s: %s", Resources, sid, text))
 		}
 		r.Node = home(sid)
 		all[sid] = r
 	}
 	return all, mistakes.err()
+}
+
+func parseResource(s section.Section) (r ha.Resource, mistakes []string) {
+	r = ha.DefaultResource
+	if err := definitions.HAResources.WhyStopped(s); err != nil {
+		r.Request = ha.WantIgnored
+		return r, []string{err.Error() + ", so HA leaves the guest alone"}
+	}
+	for _, e := range s.Entries {
+		if set := options[e.Key]; set == nil || set(&r, e.Value) {
+			continue
+		}
+		effect := "using the default"
+		if e.Key == "state" { // it is empty, which may mean that the guest must not run
+			r.Request, effect = ha.WantIgnored, "so HA leaves the guest alone"
+		}
+		mistakes = append(mistakes, fmt.Sprintf("line %d: %s: '%s' is not valid, %s", e.Line, e.Key, e.Value, effect))
+	}
+	return r, mistakes
 }
 
 // Services returns what is asked of each service, whether its guest exists or not.

@@ -30,7 +30,7 @@ func treeOf(t *testing.T, content map[string]string) Tree {
 func TestResourcesAreThoseWhoseGuestExists(t *testing.T) {
 	tree := treeOf(t, map[string]string{
 		"nodes/n1/qemu-server/100.conf": "", "nodes/n2/lxc/101.conf": "", "nodes/n2/lxc/notes.txt": "",
-		Resources: "vm: 100\n\tstate disabled\n\tfailback 0\n\tauto-rebalance 0\n\tmax_restart 5\n\nct: 101\n\tgroup g\n\nvm: 102\n\nct: 100\n",
+		Resources: "vm: 100\n\tstate disabled\n\tfailback 0\n\tauto-rebalance 0\n\tmax_restart 5\n\nct: 101\n\tgroup near\n\nvm: 102\n\nct: 100\n",
 	})
 	all, err := tree.Configured()
 	if err != nil {
@@ -38,7 +38,7 @@ func TestResourcesAreThoseWhoseGuestExists(t *testing.T) {
 	}
 	want := map[string]ha.Resource{
 		"vm:100": {Node: "n1", Request: ha.WantDisabled, MaxRestart: 5, MaxRelocate: 1, NoRebalance: true},
-		"ct:101": {Node: "n2", Request: ha.WantStarted, Group: "g", Failback: true, MaxRestart: 1, MaxRelocate: 1},
+		"ct:101": {Node: "n2", Request: ha.WantStarted, Group: "near", Failback: true, MaxRestart: 1, MaxRelocate: 1},
 	}
 	if fmt.Sprint(all) != fmt.Sprint(want) {
 		t.Errorf("got  %v\nwant %v", all, want)
@@ -66,19 +66,21 @@ func TestAGuestThatMovesIsNotGone(t *testing.T) {
 
 func TestMistakesLeaveTheRest(t *testing.T) {
 	tree := treeOf(t, map[string]string{
-		"nodes/n1/qemu-server/100.conf": "", "nodes/n1/qemu-server/101.conf": "",
-		Resources: "vm: 100\n\tstate asleep\n\tmax_restart often\n\tfailback no\n\nvm: 101\n\tstate stopped\n",
+		"nodes/n1/qemu-server/100.conf": "", "nodes/n1/qemu-server/101.conf": "", "nodes/n1/qemu-server/102.conf": "",
+		Resources: "vm: 100\n\tstate asleep\n\nvm: 101\n\tstate stopped\n\tmax_restart often\n\tfailback no\n\nvm: 102\n\tgroup a/b\n",
 		"datacenter.cfg": "crs:\ncrs: ha=lazy,ha-auto-rebalance=on,ha-auto-rebalance-margin=wide\n" +
 			"ha: shutdown_policy=,\nha: shutdown_policy=freeze\n",
 		LRMStatus("n1"): "{", LRMStatus("n2"): `{"timestamp": "noon"}`,
 	})
 	all, err := tree.Configured()
 	checkMistakes(t, err,
-		"ha/resources.cfg: line 2: vm:100: state: 'asleep' is not valid, so HA leaves the guest alone",
-		"ha/resources.cfg: line 3: vm:100: max_restart: 'often' is not valid, using the default")
-	want := map[string]ha.Resource{
-		"vm:100": {Node: "n1", Request: ha.WantIgnored, MaxRestart: 1, MaxRelocate: 1},
-		"vm:101": {Node: "n1", Request: ha.WantStopped, Failback: true, MaxRestart: 1, MaxRelocate: 1},
+		"ha/resources.cfg: vm:100: line 2: state: unknown value 'asleep', so HA leaves the guest alone",
+		"ha/resources.cfg: vm:101: line 6: max_restart: 'often' is not valid, using the default",
+		"ha/resources.cfg: vm:102: line 10: group: unknown value 'a/b', so HA leaves the guest alone")
+	ignored := ha.Resource{Node: "n1", Request: ha.WantIgnored, Failback: true, MaxRestart: 1, MaxRelocate: 1}
+	want := map[string]ha.Resource{"vm:100": ignored, "vm:101": {Node: "n1", Request: ha.WantStopped, MaxRestart: 1, MaxRelocate: 1}, "vm:102": ignored}
+	if services, err := tree.Services(); err != nil || services.Managed("vm:100") || !services.Managed("vm:101") || services.Managed("vm:102") {
+		t.Errorf("got %v, %v; want the other agents to leave only vm:101 to HA", services, err)
 	}
 	if fmt.Sprint(all) != fmt.Sprint(want) {
 		t.Errorf("got  %v\nwant %v", all, want)

@@ -7,8 +7,8 @@ import (
 
 // HAResources is ha/resources.cfg: guests under high availability.
 var HAResources = &section.Definition{
-	StopsAt:   section.NoKey,
-	ID:        named("pve-vmid"), // of the guest
+	StopsAt:   section.OnlyKeys("group", "state"), // with the defaults of the others, HA can still recover the guest
+	ID:        named("pve-vmid"),                  // of the guest
 	IDsByType: true,
 	Base: schema.Keys{
 		"auto-rebalance": boolean().Help("Let automatic balancing move the guest; the default is 1."),
@@ -52,7 +52,7 @@ var HARules = &section.Definition{
 
 // HAGroups is ha/groups.cfg: the older form of node affinity.
 var HAGroups = &section.Definition{
-	StopsAt: section.NoKey,
+	StopsAt: section.OnlyKeys("nodes", "restricted"),
 	ID:      named("pve-configid"),
 	Base: schema.Keys{
 		"comment":    text(4096).Help("Free-form comment."),

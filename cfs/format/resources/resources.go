@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout"
 )
@@ -20,11 +21,15 @@ const RulesFile = "ha/rules.cfg"
 // Services are the states that are asked for, by service: "vm:100", "ct:101".
 type Services map[string]string
 
-// Parse reads the text of File. A service that does not say is to be started.
+// Parse reads the text of File. A service that does not say is to be started. An unknown state or group stops
+// its section, so HA ignores the service, and its guest stays as it is.
 func Parse(text string) Services {
 	all := Services{}
 	for _, s := range section.ParseDocument(text, "").Sections {
 		state, _ := s.Get("state")
+		if definitions.HAResources.WhyStopped(s) != nil {
+			state = "ignored"
+		}
 		all[s.Type+":"+s.ID] = cmp.Or(state, "started")
 	}
 	return all

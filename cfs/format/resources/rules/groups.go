@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/section"
 )
 
@@ -27,7 +28,7 @@ func ParseGroups(text string) (groups []Group, mistakes []error) {
 		}
 		value := func(key string) string { v, _ := s.Get(key); return v }
 		nodes, err := parseNodes(value("nodes"))
-		if err != nil {
+		if err := cmp.Or(err, definitions.HAGroups.WhyStopped(s)); err != nil {
 			mistakes = append(mistakes, fmt.Errorf("ha/groups.cfg: line %d: group '%s': %w", s.Line, s.ID, err))
 			continue
 		}

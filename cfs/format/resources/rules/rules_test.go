@@ -189,3 +189,10 @@ func FuzzCheck(f *testing.F) {
 		}
 	})
 }
+
+func TestAnUnknownValueStopsOnlyItsGroup(t *testing.T) {
+	groups, mistakes := ParseGroups("group: a\n\tnodes n1\n\trestricted maybe\n\ngroup: b\n\tnodes n2\n")
+	if len(groups) != 1 || groups[0].ID != "b" || !strings.Contains(fmt.Sprint(mistakes), "unknown value 'maybe'") {
+		t.Errorf("got %+v and %v, want only group b, and a mistake", groups, mistakes)
+	}
+}
