@@ -7,6 +7,7 @@ import (
 	"reflect"
 
 	"etcpve/agents/guest/guestkit"
+	"etcpve/agents/guest/power"
 	hafiles "etcpve/agents/ha/files"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
@@ -88,6 +89,8 @@ func (a *Agent) perform(ctx context.Context, action *plan.Action) (upid string, 
 		return post(pathOf(g.Guest)+"/status/shutdown", schema.Values{"forceStop": "1", "timeout": fmt.Sprint(int(g.ShutdownTimeout.Seconds()))})
 	case plan.Start:
 		return post(pathOf(g.Guest)+"/status/start", nil)
+	case plan.StartPaused:
+		return "", power.Write(a.Tree, g.VMID, power.Paused)
 	case plan.Migrate, plan.Balance:
 		return post(pathOf(g.Guest)+"/migrate", migrationOf(g, action.Target))
 	}

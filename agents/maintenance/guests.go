@@ -121,7 +121,10 @@ func (c *cluster) readGuest(at layout.Guest) (plan.Guest, error) {
 		return g, err
 	}
 	g.State, g.Lock, g.Managed = c.stateOf(at), config.Main.Get("lock"), services.Managed(resources.ID(at.Kind, at.VMID))
-	g.Crashed = g.State == plan.Stopped && wanted == string(power.Running)
+	g.Paused = wanted == string(power.Paused)
+	if g.State == plan.Stopped {
+		g.Crashed = wanted == string(power.Running) || g.Paused && c.hasFailed(at)
+	}
 	g.OnDrain, g.Balance = c.desired.PolicyOf(at.VMID, schema.SplitList(config.Main.Get("tags")), users.VMs[int(at.VMID)])
 	g.Needs, g.ShutdownTimeout = needs, power.DownTime(config.Main.Get("startup"))
 	measured := c.samples.Guests[at.VMID].MemoryHost
@@ -132,6 +135,12 @@ func (c *cluster) readGuest(at layout.Guest) (plan.Guest, error) {
 		g.Memory = min(g.Memory, used)
 	}
 	return g, nil
+}
+
+// hasFailed reports whether the agent of a guest says that it has crashed, or cannot be started.
+func (c *cluster) hasFailed(at layout.Guest) bool {
+	status, report := guestview.Node{Tree: c.options.Tree, Name: at.Node, Kind: at.Kind}.Reported(at.VMID)
+	return status == "crashed" || report.State == reconcile.Failed
 }
 
 // stateOf calls a guest stopped only if its status and its holder record agree, because either may lag.

@@ -16,6 +16,14 @@ func (m *Move) Ran(runs bool) error {
 	return m.Keep(keyRan, map[bool]string{true: "1", false: "0"}[runs])
 }
 
+// formerState returns the run state that Ran has noted.
+func formerState(ran string) power.State {
+	if ran == "1" {
+		return power.Running
+	}
+	return power.Paused
+}
+
 // Blank has the other node make a volume that the guest fills itself.
 func (m *Move) Blank(ctx context.Context, c Cargo) error {
 	q, err := m.describe(ctx, askBlank, c)

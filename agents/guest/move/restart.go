@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"etcpve/agents/guest/guestkit"
+	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/wait"
 )
@@ -18,7 +19,7 @@ func (m *Move) shutdown(ctx context.Context) error {
 	if !m.restart {
 		return nil
 	}
-	if err := m.Ran(true); err != nil {
+	if err := m.Ran(!power.IsPaused(m.Tree, m.VMID)); err != nil {
 		return err
 	}
 	return m.Guest.(Restarter).ShutdownForMove(ctx, m.Job)
@@ -33,7 +34,7 @@ func (m *Move) awaitStart(ctx context.Context) {
 	m.Log.Printf("start %s on node '%s'", m.name(), m.Target)
 	m.awaitRunning(ctx, func(report reconcile.Document) bool {
 		if report.State != reconcile.Failed {
-			return false
+			return report.Value("guest") == string(power.Paused)
 		}
 		m.Log.Warnf("%s failed to start: %s", m.name(), strings.Join(report.Errors, "; "))
 		return true

@@ -146,7 +146,7 @@ func (j transfer) stay(ctx context.Context) error {
 		j.dropAhead(ctx, volume)
 	}
 	if Restarts(j.Job) && j.Text(keyRan) != "" {
-		if err := power.Write(j.Tree, j.VMID, power.Running); err != nil {
+		if err := power.Write(j.Tree, j.VMID, formerState(j.Text(keyRan))); err != nil {
 			return err
 		}
 	} else if ran := j.Text(keyRan); running && ran != "" {

@@ -126,3 +126,9 @@ func WrittenSince(tree string, vmid uint32, mark string) bool {
 func missing(err error) bool {
 	return errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
 }
+
+// IsPaused reports whether a guest's power file asks for a pause.
+func IsPaused(tree string, vmid uint32) bool {
+	content, _ := treefile.ReadFile(Path(tree, vmid)) // a missing file asks for none
+	return format.PowerState(string(content)) == string(Paused)
+}

@@ -86,8 +86,11 @@ func (g guests) Start(sid string) error {
 	if g.awaitStorage != nil {
 		g.awaitStorage(g.ctx, at.VMID)
 	}
-	asked := time.Now()
-	if err := power.Write(g.files.Root, at.VMID, power.Running); err != nil {
+	asked, wanted := time.Now(), power.Running
+	if isPausedByOperator(g.files.Root, at) {
+		wanted = power.Paused
+	}
+	if err := power.Write(g.files.Root, at.VMID, wanted); err != nil {
 		return err
 	}
 	var said report
@@ -102,7 +105,7 @@ func (g guests) Start(sid string) error {
 			return true
 		}
 		// Reports have milliseconds; one of an earlier try speaks of another start.
-		return said.failed && said.time.After(asked) || said.guest == "running" && g.Running(sid)
+		return said.failed && said.time.After(asked) || said.guest == string(wanted) && g.Running(sid)
 	})
 	if said.failed {
 		err = errors.New(said.reason)
@@ -121,6 +124,16 @@ func (g guests) Start(sid string) error {
 func isFrozenAtStart(tree string, at layout.Guest) bool {
 	c, _, err := view.Dir(tree).Guest(at)
 	return err == nil && at.Kind == layout.QEMU && c.Main.Bool(at.Kind, "freeze")
+}
+
+// isPausedByOperator reports whether a guest is to be paused, and not by a task, which would hold its lock.
+// HA keeps such a guest paused when it has to start it anew.
+func isPausedByOperator(tree string, at layout.Guest) bool {
+	if !power.IsPaused(tree, at.VMID) {
+		return false
+	}
+	c, _, err := view.Dir(tree).Guest(at)
+	return err == nil && !c.Main.Has("lock")
 }
 
 // releaseFenced completes the recovery of a service by a master with an older release, which knows
@@ -184,6 +197,9 @@ func (g guests) Move(sid, target string, online bool) error {
 	// A container is shut down by the task, which makes its checks first and starts it again if it fails.
 	restart := running && runner != nil && !runner.Travels() && !g.hasArrived(to)
 	if running && !online && !restart {
+		if isPausedByOperator(g.files.Root, from) {
+			defer g.restorePause(sid, from.VMID)
+		}
 		g.log.Info("stopping service %s (relocate)", sid)
 		if err := g.Stop(sid, nil); err != nil {
 			g.log.Err("service '%s': stop: %v", sid, err)
@@ -207,6 +223,13 @@ func (g guests) Move(sid, target string, online bool) error {
 	}
 	g.log.Info("service %s - end %s to node '%s'", sid, verb, target)
 	return nil
+}
+
+// restorePause has a guest that was stopped for a move start paused, on whichever node it is now.
+func (g guests) restorePause(sid string, vmid uint32) {
+	if err := power.WriteIfConfigured(g.files.Root, vmid, power.Paused); err != nil {
+		g.log.Err("service '%s': cannot keep it paused: %v", sid, err)
+	}
 }
 
 // hasArrived reports whether a node has a guest's file, and no other node holds the guest.

@@ -244,6 +244,7 @@ func (s crmStore) change(change crm.Change) error {
 
 // steal takes a guest off a fenced node in one commit, or file by file in a full tree. The guest is
 // not to run before the new node's LRM, which holds its lock, says so: that is why its power file comes first.
+// A paused guest keeps that file, and waits for its admission on the new node.
 func (s crmStore) steal(c crm.Steal) error {
 	to, err := guestOf(c.SID, c.To)
 	if err != nil {
@@ -252,7 +253,7 @@ func (s crmStore) steal(c crm.Steal) error {
 	defer holder.RemoveIfReleased(s.ctx, s.files.Root, to.VMID) // one that stays holds nothing
 	return txdir.Together(s.ctx, s.files.Root, fmt.Sprintf("recover %s from node %s", c.SID, c.Fenced), func(tree string) error {
 		from, found, err := view.Dir(tree).Locate(to.VMID) // it may have been moved or removed while the guest ran
-		if err == nil && found {
+		if err == nil && found && !staysPaused(tree, c.SID, from) {
 			err = power.WriteIfConfigured(tree, to.VMID, power.Stopped)
 		}
 		if err == nil {
@@ -270,6 +271,16 @@ func (s crmStore) steal(c crm.Steal) error {
 			return nil
 		})
 	})
+}
+
+// staysPaused reports whether a recovery is to start a guest paused.
+func staysPaused(tree, sid string, at layout.Guest) bool {
+	if !isPausedByOperator(tree, at) {
+		return false
+	}
+	services, err := view.Dir(tree).HA()
+	request, _ := ha.ParseRequest(services[sid])
+	return err == nil && request == ha.WantStarted
 }
 
 // convert replaces groups by rules. Each step can be repeated.

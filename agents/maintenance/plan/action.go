@@ -10,10 +10,11 @@ type Verb string
 
 // The verbs. Those from Migrate on start a task.
 const (
-	Note      Verb = "note"
-	EnableHA  Verb = "enable maintenance mode"
-	DisableHA Verb = "disable maintenance mode"
-	Reboot    Verb = "reboot"
+	Note        Verb = "note"
+	EnableHA    Verb = "enable maintenance mode"
+	DisableHA   Verb = "disable maintenance mode"
+	Reboot      Verb = "reboot"
+	StartPaused Verb = "start paused"
 
 	Migrate  Verb = "migrate"
 	Balance  Verb = "balance"

@@ -110,6 +110,12 @@ func (c *cluster) perform(m *machine, a *Action) {
 	case EnableHA, DisableHA:
 		c.ha.Maintenance = a.Verb == EnableHA
 		return
+	case StartPaused:
+		g := c.guests[slices.IndexFunc(c.guests, func(g *Guest) bool { return g.VMID == a.Guest.VMID })]
+		if g.Paused, g.Crashed = true, c.nodes[g.Node].startsNothing; !g.Crashed {
+			g.State = Running
+		}
+		return
 	case Reboot:
 		if !m.neverBoots {
 			m.boots, m.needsReboot = m.boots+1, false
@@ -129,7 +135,7 @@ func (c *cluster) perform(m *machine, a *Action) {
 			c.guests[i].State = Stopped
 		}
 	case ShutDown:
-		c.guests[i].State = Stopped
+		c.guests[i].State, c.guests[i].Paused = Stopped, false
 	case Start:
 		if c.nodes[a.Guest.Node].startsNothing {
 			m.task.Error = "no memory"

@@ -212,7 +212,20 @@ func (p *planner) start(g Guest) Decision {
 		p.record.Guest(g.VMID).Stopped = false
 		return p.act(Note, "note that %s runs again", g)
 	}
-	return p.actOn(g, Start, "")
+	return p.launch(g)
+}
+
+// launch starts a stopped guest in the state that it had. No task starts a guest paused, so that is left to its power file.
+func (p *planner) launch(g Guest) Decision {
+	switch {
+	case !p.record.Guest(g.VMID).Paused:
+		return p.actOn(g, Start, "")
+	case !g.Paused:
+		return p.actOn(g, StartPaused, "")
+	case g.Crashed:
+		return p.fail("%s does not start on node %s; its status has the cause", g, g.Node)
+	}
+	return waitFor(fmt.Sprint(g, ": it has not started yet"))
 }
 
 // busyReason says why no task can be started for a guest now, or "".
@@ -280,7 +293,7 @@ func (p *planner) migrate(g Guest, target string) Decision {
 // noteDown notes that the drain has to start a guest again.
 func (p *planner) noteDown(g Guest) {
 	m := p.entryOf(g)
-	m.Stopped, m.RanOn = true, g.Node
+	m.Stopped, m.Paused, m.RanOn = true, g.Paused, g.Node
 }
 
 // leaveNoGuestDown starts a guest that is down for a move which cannot go on now, as in a pause.
@@ -313,7 +326,7 @@ func (p *planner) rescue() Decision {
 		if m.Rescues++; p.Nodes[m.RanOn].Online && g.Node != m.RanOn {
 			return p.actOn(g, Migrate, m.RanOn)
 		}
-		return p.actOn(g, Start, "")
+		return p.launch(g)
 	}
 	return Decision{}
 }

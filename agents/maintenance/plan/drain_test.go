@@ -312,3 +312,19 @@ func TestAStoppedLRMBlocksTheDrain(t *testing.T) {
 	c.expect()
 	c.expectWaiting("n1", "VM 101: HA manages it, and pve-ha-lrm is stopped")
 }
+
+func TestAPausedGuestComesBackPaused(t *testing.T) {
+	c := newCluster(t)
+	c.vm(100, "n1", 2).Paused = true
+	c.vm(101, "n1", 1).Paused = true
+	const policies = "policy: a\n\tvmid 100\n\ton-drain restart\n\npolicy: b\n\tvmid 101\n\ton-drain shutdown\n\n"
+	c.file = policies + "drain: n1\n"
+	c.expect("n1: shut down VM 100", "n1: migrate VM 100 to n2", "n1: start paused VM 100", "n1: shut down VM 101")
+	c.file = policies
+	c.expect("n1: shut down VM 100", "n1: migrate VM 100 to n1", "n1: start paused VM 100", "n1: start paused VM 101")
+	c.expectIdle()
+
+	c.file, c.nodes["n2"].startsNothing = policies+"drain: n1\n", true
+	c.settle()
+	c.expectFailure("n1", "VM 100 does not start on node")
+}

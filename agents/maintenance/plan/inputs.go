@@ -59,7 +59,8 @@ type Guest struct {
 	layout.Guest
 	ID      string // its identity
 	State   State
-	Crashed bool // it is stopped although its power file says running
+	Crashed bool // it is stopped although its power file says running, or it has failed to start paused
+	Paused  bool // its power file says so
 	Lock    string
 	Managed bool // by HA
 	OnDrain string

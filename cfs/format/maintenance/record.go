@@ -41,6 +41,7 @@ type Moved struct {
 	ID      string `json:"id,omitempty"`      // its identity
 	Visitor bool   `json:"visitor,omitempty"` // it came from another drained node, and returns there
 	Stopped bool   `json:"stopped,omitempty"` // the drain has shut it down, and has to start it
+	Paused  bool   `json:"paused,omitempty"`  // it was paused then, and is started so
 	RanOn   string `json:"ran-on,omitempty"`  // the node on which the drain has last shut it down
 	Arrived int64  `json:"arrived,omitempty"` // on another node
 	Rescues int    `json:"rescues,omitempty"` // steps taken since a failure to get it running again
