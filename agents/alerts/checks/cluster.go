@@ -15,6 +15,7 @@ import (
 	hafiles "etcpve/agents/ha/files"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/reconcile"
+	clusterplan "etcpve/agents/plan/cluster"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/maintenance"
 	"etcpve/cfs/format/view"
@@ -47,6 +48,31 @@ func (s *Snapshot) isInMaintenance(node string) bool {
 func (s *Snapshot) isAway(node string) bool {
 	member, isMember := s.Members.Nodes[node]
 	return isMember && (!member.Online || s.isInMaintenance(node))
+}
+
+// othersKeepQuorum reports whether all other members together would have quorum without this node.
+func (o Options) othersKeepQuorum(s *Snapshot) (bool, error) {
+	others := map[string]bool{}
+	for node := range s.Members.Nodes {
+		others[node] = node != o.Node
+	}
+	return clusterplan.KeepsQuorum(view.Dir(o.Tree), others)
+}
+
+// votes finds a cluster that cannot do without this node. All nodes that find it report the same problem.
+func (o Options) votes(_ context.Context, s *Snapshot) (all []problem.Finding, _ error) {
+	if len(s.Members.Nodes) < 2 {
+		return nil, nil
+	}
+	keepsQuorum, err := o.othersKeepQuorum(s)
+	if err != nil {
+		return nil, err
+	}
+	if !keepsQuorum {
+		all = append(all, found(problem.Problem{Condition: problem.QuorumAtRisk},
+			"The cluster would lose its quorum if a single node failed, and could then neither start guests nor change settings"))
+	}
+	return all, nil
 }
 
 // agents checks all processes of this node. Of other nodes it checks the one that would report the rest.

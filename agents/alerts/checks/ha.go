@@ -14,7 +14,6 @@ import (
 	hafiles "etcpve/agents/ha/files"
 	hanode "etcpve/agents/ha/node"
 	"etcpve/agents/kit/reconcile"
-	clusterplan "etcpve/agents/plan/cluster"
 	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -142,11 +141,8 @@ func (o Options) haProtection(_ context.Context, s *Snapshot) (all []problem.Fin
 	if s.ha.ActiveOn(o.Node) == 0 {
 		return nil, nil
 	}
-	others, isAnyAway := map[string]bool{}, false
-	for node := range s.Members.Nodes {
-		others[node], isAnyAway = node != o.Node, isAnyAway || s.isAway(node)
-	}
-	keepsQuorum, err := clusterplan.KeepsQuorum(view.Dir(o.Tree), others)
+	isAnyAway := slices.ContainsFunc(slices.Collect(maps.Keys(s.Members.Nodes)), s.isAway)
+	keepsQuorum, err := o.othersKeepQuorum(s)
 	if err != nil {
 		return nil, err
 	}

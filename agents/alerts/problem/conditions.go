@@ -62,6 +62,7 @@ const (
 	PoolDataErrors      = "pool-data-errors"
 	PoolDegraded        = "pool-degraded"
 	PoolDiskErrors      = "pool-disk-errors"
+	QuorumAtRisk        = "quorum-at-risk"
 	QuorumLost          = "quorum-lost"
 	RebootRequired      = "reboot-required"
 	ReplicationFailed   = "replication-failed"
@@ -189,6 +190,9 @@ var Conditions = map[string]Condition{
 	PoolDiskErrors: {Severity: Warning, Action: Notify,
 		Meaning: "A disk of a ZFS pool has had read, write or checksum errors.",
 		Advice:  "Check or replace the disk on node {node}, then reset the counters with: zpool clear {object}"},
+	QuorumAtRisk: {Severity: Warning, Action: List,
+		Meaning: "The loss of a single node would cost the others their quorum, as in a cluster of two nodes without a witness.",
+		Advice:  "Add a witness or another node; see pvecm(1)."},
 	QuorumLost: {Severity: Error, Action: Notify, Duration: 20,
 		Meaning: "Some nodes have no quorum. They report this in place of the nodes that they do not reach.",
 		Advice:  "Bring back the missing nodes or the network. If they are lost, see etcpve-troubleshooting(7)."},
