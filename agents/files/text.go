@@ -78,7 +78,7 @@ func (d domain) save(ctx context.Context, c *method.Call) (any, error) {
 	return d.replace(ctx, c, name, refuseBroken, func(before string) string { return guest.Reveal(name, c.Values["text"], before) })
 }
 
-// What a save does about the references that it breaks and the fixed options that it changes.
+// What a save does about the references that it breaks, the fixed options that it changes, and lines without effect.
 type strictness bool
 
 const (
@@ -136,6 +136,9 @@ func (d domain) asSaved(name, before, text string) (string, []owned.Kept) {
 // may not save. Else it returns what the checker doubts.
 func (d domain) checkSave(c *method.Call, name, before string, there bool, after string, strict strictness) (said any, err error) {
 	problems, doubts := format.CheckSave(view.Dir(d.Tree), name, []byte(after))
+	if strict == refuseBroken {
+		problems = append(problems, format.CheckChange(view.Dir(d.Tree), name, before, after)...)
+	}
 	if len(problems) > 0 {
 		return describe(problems), wrong(problems)
 	}

@@ -66,7 +66,6 @@ type Agent struct {
 
 	keeper       *keeper.Keeper
 	failedStarts power.FailedStarts
-	appends      conf.Appends
 
 	cpusets sync.Mutex // guards the cpusets of running containers
 

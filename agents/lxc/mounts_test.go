@@ -128,24 +128,6 @@ func TestFilesAreCopiedWithTheRightsOfTheContainer(t *testing.T) {
 	}
 }
 
-func TestEditsWithoutEffectGetAWarning(t *testing.T) {
-	n := newNode(t)
-	volume := fmt.Sprintf("%d/vm-%[1]d-disk-0.raw", n.vmid)
-	n.dir("images/" + filepath.Dir(volume))
-	n.must(os.WriteFile(filepath.Join(n.images, "images", volume), make([]byte, 1<<20), 0o600))
-	text := func(size string) string {
-		return "rootfs: local:" + volume + ",size=" + size + "\n\n[old]\nsnaptime: 1\n"
-	}
-	save := func(text string) { // in one step, as the cluster file system shows a save
-		n.write("new", text)
-		n.must(os.Rename(filepath.Join(n.tree, "new"), filepath.Join(n.tree, fmt.Sprintf("nodes/n1/lxc/%d.conf", n.vmid))))
-	}
-	save(text("1M"))
-	n.await("guest: stopped")
-	save(text("1M") + "memory: 64\n")
-	n.await(".conf:5: memory: appended to snapshot 'old'")
-}
-
 // awaitKeys waits until exactly these keys of a series are in effect.
 func (n *node) awaitKeys(series, want string) {
 	n.Helper()

@@ -27,9 +27,9 @@ func (a *Agent) Observe(ctx context.Context, key string, d Desired) (State, erro
 	}
 	request, e1 := a.observeRequest(d)
 	s, e2 := a.observeProcess(vmid)
-	s.Request, s.Problems = request, a.appends.Warnings(vmid, a.files().Path(vmid), d.Text, d.file)
+	s.Request = request
 	if e2 == nil && s.Alive {
-		s.Problems = slices.Concat(s.Problems, missingMounts(s.Record), settings.Unapplied(s.Record.Section()))
+		s.Problems = slices.Concat(missingMounts(s.Record), settings.Unapplied(s.Record.Section()))
 	}
 	if e1 == nil && e2 == nil {
 		s.Findings = a.Readiness.Check(ctx, d.inputs, s.Alive, s.Record.Config, request.Power)
@@ -37,9 +37,8 @@ func (a *Agent) Observe(ctx context.Context, key string, d Desired) (State, erro
 	return s, errors.Join(e1, e2)
 }
 
-// Track remembers the text of the configuration, and has the end of the container noticed.
+// Track has the end of the container noticed.
 func (a *Agent) Track(_ string, d Desired, s State) {
-	a.appends.Note(d.VMID, d.Text, d.file)
 	if s.Known || d.Standing.Record.Node != "" {
 		a.keeper.Wake(d.VMID)
 	}

@@ -77,8 +77,7 @@ func (a *Agent) Observe(ctx context.Context, key string, d Desired) (State, erro
 	s, e2 := a.observeProcess(ctx, vmid)
 	s.Request, s.HasLegacyLayout = request, a.hasLegacyLayout(d)
 	s.HasBackup, s.IsHalted = a.holds().Has(hold.Backup, vmid), a.holds().Has(hold.Halt, vmid)
-	s.Problems = append(a.unusableStorages(d), a.appends.Warnings(vmid, a.confPath(vmid), d.Text, d.file)...)
-	s.Problems = append(s.Problems, a.firmwareWarnings(d, s)...)
+	s.Problems = append(a.unusableStorages(d), a.firmwareWarnings(d, s)...)
 	if err := tpm.WriteError(cmdline.TPMSocket(a.RunDir, d.VMID)); err != nil {
 		s.Problems = append(s.Problems, "tpmstate0: "+err.Error())
 	}
@@ -96,9 +95,8 @@ func (a *Agent) hasLegacyLayout(d Desired) bool {
 	return err == nil && name == pcilayout.Legacy // a start reports the error
 }
 
-// Track remembers the text of the configuration, and has the holder record checked.
+// Track has the holder record checked.
 func (a *Agent) Track(_ string, d Desired, s State) {
-	a.appends.Note(d.VMID, d.Text, d.file)
 	if s.Known || d.Standing.Record.Node != "" {
 		a.keeper.Wake(d.VMID)
 	}

@@ -92,7 +92,6 @@ type Agent struct {
 	loop         func() *reconcile.Loop
 	keeper       *keeper.Keeper
 	failedStarts power.FailedStarts
-	appends      conf.Appends
 	prober       *probe.Prober
 	system       host.System
 	events       chan string

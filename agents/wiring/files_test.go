@@ -130,6 +130,20 @@ func TestFilesAreReadSavedAndUndone(t *testing.T) {
 	}
 }
 
+func TestTheAPIRefusesALineThatCannotTakeEffect(t *testing.T) {
+	d := newDesk(t)
+	const text = "protection: 0\n\n[old]\nsnaptime: 1\n"
+	d.write(example, text)
+	var seen sheet
+	d.get(&seen, resttest.Ann, "GET file", "path", example)
+	for edited, want := range map[string]string{"protection: 1\n" + text: `"key":"protection","line":1`, text + "protection: 1\n": `"key":"protection","line":5`} {
+		status, body := d.use(resttest.Ann, "POST file", "path", example, "digest", seen.Digest, "text", edited)
+		if status != http.StatusBadRequest || !strings.Contains(body, want) {
+			t.Errorf("%q: got %d %s, want 400 with %s", edited, status, body, want)
+		}
+	}
+}
+
 // TestFilesHaveTheRightsOfWhatTheyAreAbout: what somebody may not do by a method is
 // refused in a text too.
 func TestFilesHaveTheRightsOfWhatTheyAreAbout(t *testing.T) {

@@ -198,7 +198,10 @@ func (u tenant) waysIn() map[string]wayIn {
 		"pending":      {try: func(line string) error { return u.save(u.path, u.base+pending+line+"\n") }},
 		"new snapshot": {try: func(line string) error { return u.save(u.path, snapshot+line+"\n") }},
 		"new file":     {try: func(line string) error { return u.save(strings.Replace(u.path, "100", "200", 1), u.base+line+"\n") }},
-		"old snapshot": {try: func(line string) error { u.people.Put(u.path, snapshot); return u.save(u.path, snapshot+line+"\n") }},
+		"old snapshot": {try: func(line string) error {
+			u.people.Put(u.path, snapshot)
+			return u.save(u.path, "\n"+snapshot+line+"\n") // a pure append would be refused for everybody
+		}},
 		"mount": {try: func(line string) error {
 			return as(firstUID, func() error { return os.WriteFile(filepath.Join(u.tree, u.path), []byte(u.base+line+"\n"), 0o600) })
 		}},

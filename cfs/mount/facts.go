@@ -25,6 +25,11 @@ func (m *rules) owned() owned.Tree {
 // proposeSave is proposeWrite for a writer who may not have read the current content. The facts that
 // belong to the product are kept in the same commit, so no agent ever acts on an outdated copy of them.
 func (m *rules) proposeSave(cancel <-chan struct{}, c *command.Command, own origin.Origin) (tree.Result, error) {
+	if e, _ := m.cfg.Tree.Lookup(c.Path); !c.Exclusive {
+		if err := m.checkChange(c.Path, c.UID, e.Data, c.Data); err != nil {
+			return tree.Result{}, err
+		}
+	}
 	if !owned.Covers(c.Path) || c.Exclusive {
 		return m.proposeWrite(cancel, c, own)
 	}

@@ -77,7 +77,7 @@ func (m *Mount) checkReplacement(h *handle, path string) error {
 	if reason := m.cfg.ProtectOld(path, h.replaces.Data, h.data); reason != "" {
 		return m.judge().Refuse(path, h.uid, []text.Error{{File: path, Message: reason}})
 	}
-	return nil
+	return m.checkChange(path, h.uid, h.replaces.Data, h.data)
 }
 
 // restoreReplaced puts back the file that a program has removed to make way for a handle's content,

@@ -31,6 +31,9 @@ func (m *rules) propose(cancel <-chan struct{}, c *command.Command, own origin.O
 	if err := m.checkAllowed(c); err != nil {
 		return tree.Result{}, err
 	}
+	if err := m.checkRenameOver(c); err != nil {
+		return tree.Result{}, err
+	}
 	if err := m.keepFactsOverRename(cancel, c); err != nil {
 		return tree.Result{}, err
 	}

@@ -201,7 +201,11 @@ func (m *Mount) checkLines(h *handle, off uint64, part []byte) error {
 	if m.cfg.Check == nil || !ok {
 		return nil
 	}
-	return m.judge().Refuse(path, h.uid, h.lines.Write(m.judge(), path, h.data[:off], off, part))
+	refused := h.lines.Write(m.judge(), path, h.data[:off], off, part)
+	if len(refused) == 0 {
+		refused = m.slipsOfAppend(h, path)
+	}
+	return m.judge().Refuse(path, h.uid, refused)
 }
 
 // judge is who decides on saves.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"etcpve/cfs/format"
 	"etcpve/cfs/command"
 	"etcpve/cfs/format/attachment"
 	"etcpve/cfs/format/corosync"
@@ -90,7 +91,7 @@ func (d protector) protectGuest(path string, content []byte) string {
 // refuseEmptying refuses to empty the file of a guest that has volumes: a running guest would lose them all.
 func (d protector) refuseEmptying(path string, old, content []byte) string {
 	g, isGuest := layout.GuestOf(path)
-	if !isGuest || d.o.local || len(bytes.Trim(content, " \t\r\n\ufeff")) > 0 {
+	if !isGuest || d.o.local || !format.IsBlank(string(content)) {
 		return ""
 	}
 	c, _ := guest.Parse(g.Kind, g.VMID, string(old))

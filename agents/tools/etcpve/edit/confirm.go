@@ -62,6 +62,9 @@ func (s *Session) losses(text string) (all []string) {
 				all = append(all, fmt.Sprintf("Snapshot '%s' leaves the file and cannot be rolled back to. Its data stays on the storage.", name))
 			}
 		}
+		for _, p := range guest.Ineffective(g.Kind, s.base, text) {
+			all = append(all, fmt.Sprintf("Line %d (%s) does not change the guest: it is in a snapshot or a special section, or a later line overrides it.", p.Line, p.Key))
+		}
 		for _, volume := range trash.OwnVolumes(before) {
 			if !slices.Contains(trash.OwnVolumes(after), volume) {
 				all = append(all, fmt.Sprintf("Volume '%s' is cut off from the guest. Its data stays on the storage.", volume))
