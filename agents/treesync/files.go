@@ -61,7 +61,7 @@ func MayHoldConfig(dir string) bool {
 // directories, except for those whose names start with a dot.
 func Read(source fs.FS) (files Files, ignored []string, err error) {
 	files, total := Files{}, 0
-	err = fs.WalkDir(source, ".", func(path string, entry fs.DirEntry, err error) error {
+	err = layout.Walk(source, func(path string, entry fs.DirEntry, err error) error {
 		switch {
 		case path != "." && errors.Is(err, fs.ErrNotExist):
 			return nil

@@ -42,7 +42,8 @@ const ClusterID = "cluster-id"
 // UsedVMIDs is the list of the VMIDs that guests have had.
 const UsedVMIDs = "virtual-guest/used-guest-ids"
 
-// PowerDir holds the desired run state of each guest in a file named after its VMID.
+// PowerDir holds the desired run state of each guest in a file named after its VMID. A listing
+// of the mount's root leaves it out; see Walk.
 const PowerDir = "power"
 
 // HoldersDir holds the records of package holding.

@@ -1,6 +1,7 @@
 package mount
 
 import (
+	"etcpve/cfs/layout"
 	"etcpve/cfs/command"
 	"etcpve/cfs/mount/origin"
 	"etcpve/cfs/mount/virtual"
@@ -45,9 +46,13 @@ func (m *Mount) ProposeOwn(c *command.Command) error {
 	return err
 }
 
-// isUnlisted reports whether an entry is one of the directories that the cluster maintains itself.
-// They can be opened by name, but rsync, git and rm -r do not come across them.
+// isUnlisted reports whether an entry is one of the directories that the cluster maintains itself, or that of
+// the power files, whose copies would start and stop guests. They can be opened by name, but tar, rsync, git
+// and rm -r do not come across them.
 func (m *Mount) isUnlisted(e tree.Entry) bool {
+	if e.Dir && e.Parent == tree.Root && e.Name == layout.PowerDir {
+		return true
+	}
 	if !e.Dir || e.Name[0] != '.' {
 		return false
 	}

@@ -74,7 +74,7 @@ func TestTheListingIsThatOfPmxcfs(t *testing.T) {
 	for _, e := range entries {
 		names = append(names, e.Name())
 	}
-	want := ".clusterlog .debug .members .rrd .version .vmlist local lxc nodes openvz power priv qemu-server"
+	want := ".clusterlog .debug .members .rrd .version .vmlist local lxc nodes openvz priv qemu-server"
 	if got := strings.Join(names, " "); got != want {
 		t.Errorf("the root lists %s; want %s", got, want)
 	}

@@ -11,6 +11,7 @@ const shellPrelude = `set -Eeuo pipefail
 	trap 'echo "line $LINENO: $BASH_COMMAND"; cat .tx/*/.errors 2>/dev/null' ERR
 	same() { [ "$1" = "$2" ] || { printf 'got:\n%s\nwant:\n%s\n' "$1" "$2"; return 1; }; }
 	refused() { local want=$1 said; shift; if said=$("$@" 2>&1); then echo "$* works"; return 1; fi; case $said in *"$want"*) ;; *) echo "$*: $said"; return 1;; esac; }
+	equals() { diff -r -x '.*' -x power . $1 && diff -r power $1/power; }
 	commit() { mv .tx/$1 .tx/$1.commit; }
 	last() { sed 's/.*"last":\([0-9]*\).*/\1/' .at/range; }
 	await() { for _ in $(seq 1200); do if "$@"; then return; fi; sleep 0.1; done; return 1; }
@@ -47,7 +48,7 @@ func (n *node) crashAndRestart() {
 
 var transactionScripts = map[string]string{
 	"tools edit it, and it is one commit": `
-		mkdir $SCRATCH/before; cp -a * $SCRATCH/before; index=$(last)
+		mkdir $SCRATCH/before; cp -a * power $SCRATCH/before; index=$(last)
 		mkdir .tx/a; same "$(ls .tx)" a
 		sed -i 's/memory: 16/memory: 32/' .tx/a/qemu-server/100.conf
 		vim -u NONE -i NONE -es -c 'set backup' -c '%s/16/48/' -c wq .tx/a/qemu-server/101.conf
@@ -58,15 +59,15 @@ var transactionScripts = map[string]string{
 		git -C $SCRATCH/repo -c user.name=test -c user.email=test@example.com commit -qm three
 		git --git-dir $SCRATCH/repo/.git --work-tree .tx/a checkout -qf HEAD -- .
 		rm .tx/a/firewall/100.fw
-		diff -r -x '.*' $SCRATCH/before .; same "$(last)" $index
+		equals $SCRATCH/before; same "$(last)" $index
 		same "$(cat .tx/a/.changes)" "$(printf '%s\n' 'A 3' 'D firewall/100.fw' 'A moved/deep/1' 'M nodes/n1/qemu-server/100.conf' 'M nodes/n1/qemu-server/101.conf' 'A synced/2')"
 		patch -s -p1 -d $SCRATCH/before < .tx/a/.diff; mkdir -p $SCRATCH/before/firewall
 		same "$(cat .tx/a/.check)" ""
 		same "$(cat .tx/a/.plan)" "unknown: pveagent is not running on this node"
 		echo bob@pve > .tx/a/.author; echo 'more memory' > .tx/a/.message
 		test ! -e 3; commit a
-		diff -r -x '.*' $SCRATCH/before .; same "$(last)" $((index + 1)); same "$(ls -A .tx)" ""; test ! -e .tx/a.commit
-		diff -r -x '.*' . .at/$(last); same "$(cat .at/$index/qemu-server/101.conf)" 'memory: 16'
+		equals $SCRATCH/before; same "$(last)" $((index + 1)); same "$(ls -A .tx)" ""; test ! -e .tx/a.commit
+		equals .at/$(last); same "$(cat .at/$index/qemu-server/101.conf)" 'memory: 16'
 		grep -q bob@pve <(timeout 60 head -1 .events.$index)`,
 
 	"a conflict names its files and changes nothing": `
@@ -160,13 +161,13 @@ nodes/n1/qemu-server/101.conf: conflict: somebody else has changed this file mea
 
 	"confirm or roll back": `
 		mkdir priv/inventory; echo '{"serial":1,"identity":{"guest":"a"}}' > priv/inventory/101 # or the commit gives the guest an identity
-		mkdir $SCRATCH/before; cp -a * $SCRATCH/before
+		mkdir $SCRATCH/before; cp -a * power $SCRATCH/before
 		change() { mkdir .tx/a; echo $1 > .tx/a/.confirm; mkdir .tx/a/dir; echo new > .tx/a/dir/new; rm .tx/a/qemu-server/100.conf
 			mv .tx/a/qemu-server/101.conf .tx/a/nodes/n2/qemu-server; sed -i /alice/d .tx/a/user.cfg; commit a; }
-		change 1; await test ! -e .tx/a.pending; await diff -rq -x '.*' $SCRATCH/before .; await grep -q 'not confirmed within 1s' .clusterlog
+		change 1; await test ! -e .tx/a.pending; await equals $SCRATCH/before; await grep -q 'not confirmed within 1s' .clusterlog
 		change 1h; same "$(ls .tx)" a.pending; grep -qx 'A dir/new' .tx/a.pending; test ! -s priv/shadow.cfg
 		mkdir .tx/b; echo 1h > .tx/b/.confirm; echo newer > .tx/b/dir/new; refused '' commit b; grep -q 'transaction a has changed' .tx/b/.errors; rmdir .tx/b
-		mv .tx/a.pending .tx/a.rollback; diff -r -x '.*' $SCRATCH/before .
+		mv .tx/a.pending .tx/a.rollback; equals $SCRATCH/before
 		change 1h; mv .tx/a.pending .tx/a.confirm; same "$(ls .tx)" ""; same "$(cat dir/new)" new; refused '' mv .tx/a.pending .tx/a.rollback`,
 
 	"a rollback leaves another guest with the VMID alone": `

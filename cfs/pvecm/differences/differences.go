@@ -75,7 +75,7 @@ func ofNodes(files map[string][]byte, host Host) []text.Error {
 // ReadFiles returns the stored files, without links and without the views whose names begin with a dot.
 func ReadFiles(tree fs.FS) (map[string][]byte, error) {
 	files := map[string][]byte{}
-	err := fs.WalkDir(tree, ".", func(path string, e fs.DirEntry, err error) error {
+	err := layout.Walk(tree, func(path string, e fs.DirEntry, err error) error {
 		isView := path != "." && strings.HasPrefix(path, ".")
 		switch {
 		case err != nil:
