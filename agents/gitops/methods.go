@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"etcpve/agents/gitops/gitcall"
 	"etcpve/agents/kit/method"
@@ -23,8 +25,8 @@ import (
 var credentialFiles = map[string]string{"token": gitcall.TokenFile, "known-hosts": gitcall.KnownHostsFile, "allowed-signers": gitcall.SSHSignersFile}
 
 // Methods read and change gitops.cfg and its credentials. They are for root alone, like those files.
-func Methods(tree string) []method.Method {
-	a := &Agent{Tree: tree}
+// The agent need not run.
+func (a *Agent) Methods() []method.Method {
 	keys := definitions.GitOps.With(schema.Keys{
 		"token":           schema.Text().Long(4096).Help("Password or access token for HTTPS. It is stored in a private file and never shown."),
 		"known-hosts":     schema.Text().Help("Host keys of the SSH server, as ssh-keyscan prints them."),
@@ -35,6 +37,8 @@ func Methods(tree string) []method.Method {
 	return []method.Method{
 		{At: "GET" + at, Text: "Show which git repository the cluster follows (gitops.cfg).", For: method.Root, Do: a.showSettings},
 		{At: "PUT" + at, Text: "Follow a git repository, or change how it is followed.", For: method.Root, Do: method.Silent(a.changeSettings), Keys: keys},
+		{At: "POST" + at + "/follow", Text: "End the mode plan, if the branch is still at the commit whose plan you have read.", For: method.Root, Do: method.Silent(a.applyPlan),
+			Keys: schema.Keys{"commit": schema.Matching(`[0-9a-f]{40}`).Must().Help("The commit whose plan you have read.")}},
 		{At: "DELETE" + at, Text: "Stop following the git repository, and delete its token. The configuration stays as it is.", For: method.Root, Do: method.Silent(a.stopFollowing)},
 	}
 }
@@ -85,6 +89,41 @@ func (a *Agent) changeSettings(ctx context.Context, c *method.Call) error {
 		}
 	}
 	return draft.Edit(ctx, filepath.Join(a.Tree, definitions.GitOpsFile), 0o640, edit)
+}
+
+// applyPlan asks the server for the head of the branch, because the plan is as old as the last fetch.
+func (a *Agent) applyPlan(ctx context.Context, c *method.Call) error {
+	state, err := a.readState()
+	if err != nil {
+		return err
+	}
+	if state.Node != "" && state.Node != a.Node { // perhaps no other node can reach the repository
+		c.Values["node"] = state.Node
+		return method.ErrElsewhere
+	}
+	config, err := a.readFile(definitions.GitOpsFile)
+	if err != nil {
+		return err
+	}
+	s, err := a.parseSettings(config)
+	if err != nil {
+		return err
+	}
+	fetched, err := s.Fetch(ctx)
+	if err != nil {
+		return err
+	}
+	path := filepath.Join(a.Tree, definitions.GitOpsFile)
+	if planned := c.Values["commit"]; fetched.Head != planned {
+		_ = os.Chtimes(path, time.Time{}, time.Now()) // starts a round; else the new plan comes after the interval
+		return &method.Refusal{Status: http.StatusConflict,
+			Text: fmt.Sprintf("nothing was applied, because the branch has moved from commit %s to %s: read the new plan", short(planned), short(fetched.Head))}
+	}
+	applying, err := a.withChanges(string(config), map[string]string{"mode": ""})
+	if err != nil {
+		return err
+	}
+	return draft.SaveOver(path, config, []byte(applying), 0o640)
 }
 
 // withChanges returns gitops.cfg with some settings changed, or deleted if their value is "". It

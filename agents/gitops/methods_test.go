@@ -1,16 +1,20 @@
 package gitops
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
+	"etcpve/agents/kit/method"
 	"etcpve/agents/rest/resttest"
+	"etcpve/cfs/format/schema"
 )
 
 func TestMethodsEditTheSettingsAndTheCredentials(t *testing.T) {
 	tree := resttest.NewTree(t)
-	s := tree.Serve(Methods(tree.Dir))
+	s := tree.Serve((&Agent{Tree: tree.Dir}).Methods())
 	const denied = `null,"message":"Permission check failed`
 	s.WantInPerson([][3]string{
 		{"GET /etcpve/gitops", `{}`, denied},
@@ -30,5 +34,33 @@ func TestMethodsEditTheSettingsAndTheCredentials(t *testing.T) {
 		if _, err := os.Stat(filepath.Join(tree.Dir, name)); !os.IsNotExist(err) {
 			t.Errorf("%s: got %v, want it removed", name, err)
 		}
+	}
+}
+
+func TestOnlyThePlanThatWasReadIsApplied(t *testing.T) {
+	s := newSite(t)
+	s.configure("mode: plan\n")
+	follow := func(commit string) error {
+		_, err := method.Use(t.Context(), s.Methods(), "POST", "/etcpve/gitops/follow",
+			&method.Call{Caller: method.Administrator, Rights: method.All{}, Values: schema.Values{"commit": commit}})
+		return err
+	}
+	seen := s.push(vm100, "memory: 16\n")
+	s.sync()
+	unseen := s.push(vm101, "memory: 32\n") // the status still shows the plan of the first
+	if err := follow(seen); err == nil || !strings.Contains(err.Error(), short(unseen)) {
+		t.Fatalf("got %v, want a refusal that names the new commit", err)
+	}
+	if status := s.sync(); !strings.Contains(status, "create "+vm101) {
+		t.Errorf("got the status\n%swant the plan of the new commit", status)
+	}
+	s.has(vm100, "", vm101, "")
+	s.must(follow(unseen))
+	s.syncs("applied")
+	s.has(vm100, "memory: 16\n", vm101, "memory: 32\n")
+
+	s.Node = "n2"
+	if err := follow(unseen); !errors.Is(err, method.ErrElsewhere) {
+		t.Errorf("on a node that does not follow the repository: got %v, want the call passed on", err)
 	}
 }

@@ -22,7 +22,6 @@ import (
 	"etcpve/agents/files"
 	firewallmethods "etcpve/agents/firewall/methods"
 	firewall "etcpve/agents/firewall/node"
-	"etcpve/agents/gitops"
 	"etcpve/agents/guest/kinds"
 	guestmethods "etcpve/agents/guest/methods"
 	"etcpve/agents/guest/privilege"
@@ -278,7 +277,7 @@ func (p env) methods(who *access.Authenticator, log *slog.Logger) []method.Metho
 		p.sdnClusterMethods(),
 		p.aboutFiles(who, log),
 		alerts.Table(p.Tree),
-		gitops.Methods(p.Tree),
+		p.gitOps().Methods(),
 		maintenance.Table(p.maintenance(who, log)),
 	)
 }

@@ -1,8 +1,8 @@
 package mount
 
 import (
-	"etcpve/cfs/layout"
 	"etcpve/cfs/command"
+	"etcpve/cfs/layout"
 	"etcpve/cfs/mount/origin"
 	"etcpve/cfs/mount/virtual"
 	"etcpve/cfs/tree"

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"etcpve/cfs/format"
 	"etcpve/cfs/command"
+	"etcpve/cfs/format"
 	"etcpve/cfs/format/attachment"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/guest"

@@ -85,7 +85,7 @@ const plannedCommit = (drift?: Drift) => (factsOf(drift, "error").length > 0 ? u
 function applyPlan(url: string, commit = "") {
 	const act = async () => {
 		if (plannedCommit(await ask<Drift>("GET", "/etcpve/drift")) !== commit) throw new Refusal(409, t("planHasChanged"));
-		begun(t("applyPlan"), await ask("PUT", "/etcpve/gitops", { delete: "mode" }));
+		begun(t("applyPlan"), await ask("POST", "/etcpve/gitops/follow", { commit }));
 	};
 	confirm({ title: `${url}: ${t("applyPlan")}`, text: t("sureApplyPlan", commit.slice(0, 12)), verb: t("applyPlan"), act });
 }
