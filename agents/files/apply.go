@@ -20,6 +20,7 @@ import (
 	"etcpve/agents/treesync"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/quota"
+	"etcpve/cfs/format/redact"
 	"etcpve/cfs/format/refs"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -86,6 +87,16 @@ func (d domain) sourceOf(c *method.Call) (treesync.Files, error) {
 		}
 		if err = cmp.Or(err, d.mayRead(c, name, now)); err != nil {
 			return nil, err
+		}
+		if !there {
+			continue
+		}
+		revealed := redact.Reveal(name, string(source[name]), now)
+		if problems := redact.CheckMasks(name, revealed, now); len(problems) > 0 {
+			return nil, refused(&refs.RefusedError{Problems: problems})
+		}
+		if _, isGuest := layout.GuestOf(name); isGuest { // treesync puts the secrets of other files back
+			source[name] = []byte(revealed)
 		}
 	}
 	return source, nil

@@ -48,7 +48,7 @@ func (d domain) history(_ context.Context, c *method.Call) (any, error) {
 			return nil, err
 		}
 		r := describeVersion(v)
-		r["path"], r["text"] = name, hideSecrets(c, name, text)
+		r["path"], r["text"] = name, d.hideSecrets(c, name, text)
 		return r, nil
 	}
 	all, err := d.timeline(d.horizonOf(c), name)

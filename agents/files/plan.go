@@ -10,8 +10,8 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/plan/cluster"
-	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/owned"
+	"etcpve/cfs/format/redact"
 	"etcpve/cfs/format/refs"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -30,7 +30,7 @@ func (d domain) plan(ctx context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	after, kept := d.asSaved(name, before, guest.Reveal(name, c.Values["text"], before))
+	after, kept := d.asSaved(name, before, redact.Reveal(name, c.Values["text"], before))
 	if said, err := d.checkSave(c, name, before, there, after, warnOfBroken); err != nil {
 		return said, err
 	}

@@ -11,7 +11,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/plan"
 	"etcpve/agents/plan/cluster"
-	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/redact"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -58,7 +58,7 @@ func (d domain) planFor(ctx context.Context, c *method.Call, files plan.Files) (
 			err = d.mayRead(c, from, before)
 		}
 		if err == nil && files[name] != nil {
-			after, kept := d.asSaved(name, before, guest.Reveal(name, string(files[name]), before))
+			after, kept := d.asSaved(name, before, redact.Reveal(name, string(files[name]), before))
 			files[name] = append([]byte{}, after...)
 			warnings = append(warnings, cluster.KeptNotes(name, kept)...)
 		}

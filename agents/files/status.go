@@ -10,6 +10,8 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/lazyregexp"
+	"etcpve/cfs/format/redact"
+	"etcpve/cfs/layout"
 )
 
 // positionPattern is how an error about a line of a file begins: FILE:LINE:COLUMN: KEY: REASON. Column
@@ -52,6 +54,9 @@ func (d domain) status(_ context.Context, c *method.Call) (any, error) {
 	}
 	if err != nil {
 		return nil, err
+	}
+	if _, isGuest := layout.GuestOf(name); isGuest { // it has the old values of pending changes
+		text = []byte(redact.Hide(name, string(text)))
 	}
 	said, facts, errs := reconcile.ParseDocument(string(text)), []method.Record{}, []method.Record{}
 	for line := range strings.Lines(string(text)) {

@@ -17,7 +17,6 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/guest"
-	"etcpve/cfs/format/hostfiles"
 	"etcpve/cfs/format/inventoryfile"
 	"etcpve/cfs/format/owned"
 	"etcpve/cfs/format/quota"
@@ -57,16 +56,16 @@ func (d domain) show(_ context.Context, c *method.Call) (any, error) {
 	if !there {
 		return nil, absent(name)
 	}
-	return method.Record{"path": name, "text": hideSecrets(c, name, content), "digest": layout.Digest(content), "checked": method.Flag(format.Known(name))}, nil
+	return method.Record{"path": name, "text": d.hideSecrets(c, name, content), "digest": layout.Digest(content), "checked": method.Flag(format.Known(name))}, nil
 }
 
-// hideSecrets masks the passwords of a guest, and the keys of wireless cards for a caller who cannot change the node.
-func hideSecrets(c *method.Call, name, content string) string {
-	node, isInterfaces := strings.CutSuffix(name, "/"+hostfiles.Interfaces)
-	if isInterfaces && !c.Can("/"+node, "Sys.Modify") {
-		return redact.Hide(name, content)
+// hideSecrets masks the secrets of a file, unless the caller may replace them all. Nobody sees a guest's password.
+func (d domain) hideSecrets(c *method.Call, name, content string) string {
+	shown, masked := guest.Hide(name, content), redact.Hide(name, content)
+	if shown == masked || d.mayWrite(c, name, &content, guest.Reveal(name, masked, content)) == nil {
+		return shown
 	}
-	return guest.Hide(name, content)
+	return masked
 }
 
 // save gives a file another text.
@@ -75,7 +74,7 @@ func (d domain) save(ctx context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return d.replace(ctx, c, name, refuseBroken, func(before string) string { return guest.Reveal(name, c.Values["text"], before) })
+	return d.replace(ctx, c, name, refuseBroken, func(before string) string { return redact.Reveal(name, c.Values["text"], before) })
 }
 
 // What a save does about the references that it breaks, the fixed options that it changes, and lines without effect.
@@ -137,17 +136,21 @@ func (d domain) asSaved(name, before, text string) (string, []owned.Kept) {
 func (d domain) checkSave(c *method.Call, name, before string, there bool, after string, strict strictness) (said any, err error) {
 	problems, doubts := format.CheckSave(view.Dir(d.Tree), name, []byte(after))
 	if strict == refuseBroken {
-		problems = append(problems, format.CheckChange(view.Dir(d.Tree), name, before, after)...)
-	}
-	if len(problems) > 0 {
-		return describe(problems), wrong(problems)
+		problems = slices.Concat(problems, format.CheckChange(view.Dir(d.Tree), name, before, after), redact.CheckMasks(name, after, before))
 	}
 	old := &before
 	if !there {
 		old = nil
 	}
-	if err := d.mayWrite(c, name, old, after); err != nil {
-		return nil, err
+	refusal := d.mayWrite(c, name, old, after)
+	if refusal != nil && redact.Hide(name, before) != guest.Hide(name, before) { // a problem could quote a secret that was put back
+		return nil, refusal
+	}
+	if len(problems) > 0 {
+		return describe(problems), wrong(problems)
+	}
+	if refusal != nil {
+		return nil, refusal
 	}
 	if err := checkQuota(c, name, before, after); err != nil {
 		return describe(doubts), err

@@ -24,6 +24,7 @@ import (
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/hostfiles"
+	"etcpve/cfs/format/redact"
 	"etcpve/cfs/format/rights"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
@@ -168,6 +169,9 @@ func (j *Authorizer) judge(q rights.Question) error {
 	}
 	if q.Begins {
 		return method.Forbid(j.mayBegin(c, q.Path, string(q.Old), string(q.New)))
+	}
+	if problems := redact.CheckMasks(q.Path, string(q.New), string(q.Old)); len(problems) > 0 {
+		return &problems[0]
 	}
 	return j.mayWrite(c, q.Path, before, string(q.New))
 }

@@ -163,7 +163,8 @@ func (a *Agent) answerer(m *method.Method, page bool) http.Handler {
 	})
 }
 
-// do uses a method. What it changes is recorded under the name of who asks.
+// do uses a method. What it changes is recorded under the name of who asks. Secrets are masked
+// here on their way out, and put back on their way in.
 func (a *Agent) do(r *http.Request, m *method.Method, c *method.Call) (data any, err error) {
 	who := c.Caller.String()
 	if m.Verb() == http.MethodGet {
@@ -176,7 +177,11 @@ func (a *Agent) do(r *http.Request, m *method.Method, c *method.Call) (data any,
 				err = fmt.Errorf("internal error: %v", fault)
 			}
 		}()
+		if err := a.revealSecrets(r.Context(), m, c); err != nil {
+			return err
+		}
 		data, err = m.Do(refs.Guard(quota.For(task.AskedBy(r.Context(), c), a.Tree, who)), c)
+		data = a.hideSecrets(m, c, data)
 		return err
 	})
 	return data, draft.Explain(err)

@@ -183,6 +183,7 @@ func ask(ctx context.Context, m *method.Method, values schema.Values, lists map[
 	call := &method.Call{Caller: method.Administrator, Rights: method.All{}, Values: values, Lists: lists, Given: given,
 		Warn: func(text string) { fmt.Fprintln(c.Err, text) }, Line: line}
 	m.ResolveEmpty(call)
+	m.DropMasks(call)
 	for _, warning := range m.Warnings(values) {
 		call.Warnf("warning: %s", warning)
 	}

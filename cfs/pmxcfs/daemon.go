@@ -17,6 +17,7 @@ import (
 	"etcpve/cfs/consensus"
 	"etcpve/cfs/database"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/redact"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/mount"
 	"etcpve/cfs/status"
@@ -177,7 +178,7 @@ func (d *daemon) startMount(ctx context.Context, writer uint32, level *slog.Leve
 		Dir: d.o.mount, Node: d.o.node, Writer: writer, IsFounder: writer == firstID, GID: group(d.log), Tree: d.tree, Locks: d.locks, Cluster: d.members,
 		Proposer: moves, Batches: d.cluster.CheckBatches, GuardsOn: d.guardsOn(ctx, *moves, keeper),
 		Check: d.check, Protect: protector{d, d.tree}.protect, ProtectOld: protector{d, d.tree}.refuseEmptying,
-		Labels: guest.Labels, Veil: mount.Veil{Hide: guest.Hide, Reveal: guest.Reveal}, Room: d.db.Room, Busy: d.busy,
+		Labels: guest.Labels, Veil: mount.Veil{Hide: redact.Hide, Reveal: redact.Reveal}, Room: d.db.Room, Busy: d.busy,
 		History: past{d.db}, Status: d.status, ClusterLog: d.clusterLog, Audit: d.record, Bell: executable,
 		Log: d.log, Level: level, Now: time.Now, Keeper: keeper, Policy: d.checkPolicies,
 	})

@@ -21,7 +21,7 @@ func UserKeys() schema.Keys {
 		"enable":    schema.Bool().Else(1).Help("Enable the account. A disabled user cannot log in."),
 		"expire":    schema.Integer().Min(0).Help("Expiry date of the account, in seconds since the Unix epoch; 0 means that it never expires."),
 		"firstname": schema.Text().Long(1024).Help("First name."),
-		"keys":      schema.Matching(`[0-9a-zA-Z!=]{0,4096}`).Help("The user's two-factor keys, for realms that enforce their own two-factor authentication."),
+		"keys":      schema.Matching(`[0-9a-zA-Z!=]{0,4096}`).Secret().Help("The user's two-factor keys, for realms that enforce their own two-factor authentication."),
 		"lastname":  schema.Text().Long(1024).Help("Last name."),
 	}
 }

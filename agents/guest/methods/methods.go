@@ -107,11 +107,11 @@ func (d Domain) reading() []method.Method {
 		{At: "GET" + one + "/status/current", Text: "Show a guest's status and its CPU, memory, disk and network usage.", Needs: audit(), Do: d.aboutRunning(current)},
 		{At: "GET" + one + "/rrddata", Text: "Show the history of a guest's CPU, memory, disk and network usage (RRD data).", Needs: audit(), Do: d.historyOfEitherKind, Keys: sample.RowKeys()},
 		{At: "GET" + one + "/rrd", Text: "Draw a graph of a guest's resource usage.", Needs: audit(), Do: d.historyOfEitherKind, Keys: sample.GraphKeys()},
-		{At: "GET" + one + "/config", Tool: "{tool} config <vmid>", Text: "Show the configuration of a guest. Pending changes are shown as if they were applied, unless current is set.", Needs: audit(), Do: d.About(shown), Keys: schema.Keys{
+		{At: "GET" + one + "/config", Tool: "{tool} config <vmid>", Text: "Show the configuration of a guest. Pending changes are shown as if they were applied, unless current is set.", Needs: audit(), MayChange: d.mayChange, Do: d.About(shown), Keys: schema.Keys{
 			"current":  schema.Bool().Help("Show the values that are currently in effect, without pending changes."),
 			"snapshot": tasks.SnapshotName().Help("Show the configuration stored in this snapshot."),
 		}},
-		{At: "GET" + one + "/pending", Tool: "{tool} pending <vmid>", Text: "Show the configuration of a guest with both the current values and the pending changes that wait for a restart.", Needs: audit(), Do: d.About(pending)},
+		{At: "GET" + one + "/pending", Tool: "{tool} pending <vmid>", Text: "Show the configuration of a guest with both the current values and the pending changes that wait for a restart.", Needs: audit(), MayChange: d.mayChange, Do: d.About(pending)},
 	}
 }
 

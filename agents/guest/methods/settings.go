@@ -39,6 +39,16 @@ func (d Domain) settings() []method.Method {
 	}
 }
 
+// mayChange reports whether the caller may change a setting of the guest, and so may see its secrets.
+func (d Domain) mayChange(c *method.Call, key string) bool {
+	g, err := d.on(c.Values["node"]).Load(VMIDOf(c, "vmid"))
+	if err != nil {
+		return false
+	}
+	isForRoot := strings.HasPrefix(key, "lxc") || key == "env" && !g.Main.Bool(d.Kind, "unprivileged")
+	return !isForRoot && c.May(Changers(d.Kind)[0]) == nil && d.For(c, g).Authorizer().KeyPrivilege(key) == nil
+}
+
 // HasPart reports whether the guest of a call has an unknown part in its next settings.
 func (d Domain) HasPart(c *method.Call, part string) bool {
 	vmid, _ := layout.ParseVMID(c.Values["vmid"])
@@ -88,7 +98,7 @@ func (a *Asked) Change(context.Context) (ch change, err error) {
 		return ch, BadSetting(err)
 	}
 	wanted, others := a.Wanted(), slices.Concat(schema.SplitList(a.Values["delete"]), schema.SplitList(a.Values["revert"]), ch.Empty)
-	if len(wanted)+len(others) == 0 {
+	if len(wanted)+len(others) == 0 && !a.HadMasks {
 		return ch, errors.New("no options specified")
 	}
 	ch.TakeBack(a.Domain.on(a.Node).Waiting(a.Guest))

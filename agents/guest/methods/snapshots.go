@@ -25,7 +25,7 @@ func (d Domain) snapshots() []method.Method {
 		{At: "GET" + named, Text: "List the API paths for a snapshot.", Below: "cmd"},
 		{At: "DELETE" + named, Tool: "{tool} delsnapshot <vmid> <snapname>", Text: "Delete a snapshot.", Needs: change, Do: d.Task("delsnapshot", Unlocked),
 			Keys: d.taskKeys("delsnapshot")},
-		{At: "GET" + named + "/config", Text: "Show the configuration of a snapshot.", Needs: method.OneOn("/vms/{vmid}", "VM.Snapshot", "VM.Snapshot.Rollback", "VM.Audit"), Do: d.About(snapshotConfig)},
+		{At: "GET" + named + "/config", Text: "Show the configuration of a snapshot.", Needs: method.OneOn("/vms/{vmid}", "VM.Snapshot", "VM.Snapshot.Rollback", "VM.Audit"), MayChange: d.mayChange, Do: d.About(snapshotConfig)},
 		{At: "PUT" + named + "/config", Text: "Change the description of a snapshot.", Needs: change, Do: d.About(describe),
 			Keys: schema.Keys{"description": schema.Text().Help("A description of the snapshot.")}},
 		{At: "POST" + named + "/rollback", Tool: "{tool} rollback <vmid> <snapname>", Text: "Roll back a guest to a snapshot. If the snapshot includes the memory state, the guest is running afterwards; otherwise it is stopped, unless start is set.",

@@ -73,6 +73,9 @@ type Call struct {
 	// Session identifies the ticket with which the call is made; "" for a token or a shell.
 	Session string
 
+	// HadMasks says that DropMasks has taken parameters out of Values.
+	HadMasks bool
+
 	// Warn tells whoever waits for the answer what they should know besides. It is nil
 	// where nobody would read that.
 	Warn func(text string)
@@ -190,6 +193,7 @@ func (c *Call) Can(path string, privileges ...string) bool {
 // Accept refuses values that the method does not take, and writes truths as 0 or 1.
 func (m *Method) Accept(c *Call) error {
 	m.ResolveEmpty(c)
+	m.DropMasks(c)
 	values := maps.Clone(c.Values)
 	maps.DeleteFunc(values, func(name, value string) bool {
 		return value == "" && m.Keys[name] != nil && bool(m.Keys[name].Optional)

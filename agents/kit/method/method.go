@@ -45,6 +45,10 @@ type Method struct {
 	// Clients send it back with the rest of its setting, so it is accepted. It may be nil.
 	HasPart func(c *Call, part string) bool
 
+	// MayChange reports whether the caller may change a setting in the answer, and so may see its secrets.
+	// If it is nil, the API asks the method PUT of the same object.
+	MayChange func(c *Call, key string) bool
+
 	Do func(context.Context, *Call) (any, error)
 
 	// Below is the key by which the answer names what there is below the path.

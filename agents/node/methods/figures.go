@@ -13,7 +13,10 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/sample"
+	"etcpve/cfs/format/interfaces"
 	"etcpve/cfs/format/lazyregexp"
+	"etcpve/cfs/format/redact"
+	"etcpve/cfs/format/secret"
 	"etcpve/cfs/layout"
 )
 
@@ -64,7 +67,7 @@ func (d domain) netstat(context.Context, *method.Call) (any, error) {
 	return all, nil
 }
 
-// report tells what helps others to find a fault. Secrets are in none of these files.
+// report tells what helps others to find a fault. It masks secrets for every caller, because it is made to be passed on.
 func (d domain) report(ctx context.Context, _ *method.Call) (any, error) {
 	var b strings.Builder
 	title := func(name string) { fmt.Fprintf(&b, "\n==== %s ====\n", name) }
@@ -95,12 +98,21 @@ func (d domain) report(ctx context.Context, _ *method.Call) (any, error) {
 		if os.IsNotExist(err) {
 			continue
 		}
-		fmt.Fprintf(&b, "\n# %s\n%s\n", name, secret.ReplaceAllString(string(text), "$1 ***"))
+		fmt.Fprintf(&b, "\n# %s\n%s\n", name, d.withoutSecrets(name, string(text)))
 		if err != nil {
 			fmt.Fprintln(&b, err)
 		}
 	}
 	return b.String(), nil
+}
+
+// withoutSecrets masks a file of the report, which is in the tree or in /etc.
+func (d domain) withoutSecrets(name, content string) string {
+	if name == d.etc("network/interfaces") {
+		return interfaces.HideSecrets(content, secret.Mask)
+	}
+	path, _ := filepath.Rel(d.Tree, name) // a file outside the tree has no format
+	return secret.MaskURLs(personalLine.ReplaceAllString(redact.Hide(path, content), "$1 "+secret.Mask))
 }
 
 // reportTimeout ends a command of the report that waits for a storage.
@@ -114,12 +126,12 @@ func (d domain) reportCommands(ctx context.Context, to *strings.Builder, command
 		if cancel(); errors.Is(err, exec.ErrNotFound) {
 			continue
 		}
-		fmt.Fprintf(to, "\n# %s\n%s", command, out)
+		fmt.Fprintf(to, "\n# %s\n%s", command, secret.MaskURLs(string(out)))
 		if err != nil {
 			fmt.Fprintln(to, err)
 		}
 	}
 }
 
-// secret is a line of a guest's configuration that nobody else should read.
-var secret = lazyregexp.New(`(?m)^((?:cipassword|sshkeys|args):)\s.*$`)
+// personalLine is a line of a guest's configuration that nobody else should read.
+var personalLine = lazyregexp.New(`(?m)^((?:cipassword|sshkeys|args):)\s.*$`)

@@ -84,7 +84,14 @@ $ apt-cache show --no-all-versions bash
 }
 
 func TestReportsHoldNoSecrets(t *testing.T) {
-	if got := secret.ReplaceAllString("name: x\ncipassword: hidden\n", "$1 ***"); strings.Contains(got, "hidden") || !strings.Contains(got, "name: x") {
-		t.Errorf("%q", got)
+	var d domain
+	d.Tree = "/etc/pve"
+	for name, content := range map[string]string{
+		"/etc/pve/nodes/n1/qemu-server/100.conf": "name: shown\ncipassword: hidden\nargs: -spice password=hidden\n",
+		d.etc("network/interfaces"):              "iface shown inet dhcp\n\twpa-psk hidden\n",
+	} {
+		if got := d.withoutSecrets(name, content); strings.Contains(got, "hidden") || !strings.Contains(got, "shown") {
+			t.Errorf("%s: got %q", name, got)
+		}
 	}
 }

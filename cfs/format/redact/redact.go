@@ -1,5 +1,6 @@
 // Package redact removes or hides the secrets in a configuration file, and puts them back. A secret is
-// a key or option that its schema marks, the credentials and query of a URL, or the path of a webhook.
+// a key or option that its schema marks, a password among mount options, a container's variable with the
+// name of a secret, the credentials and query of a URL, or the path of a webhook.
 package redact
 
 import (
@@ -9,7 +10,6 @@ import (
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/datacenter"
 	"etcpve/cfs/format/definitions"
-	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/hostfiles"
 	"etcpve/cfs/format/interfaces"
 	"etcpve/cfs/format/lazyregexp"
@@ -19,10 +19,9 @@ import (
 	"etcpve/cfs/format/settings"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/user"
-	"etcpve/cfs/layout"
 )
 
-// A field is a value in a file that is not a guest's.
+// A field is a value in a file.
 type field struct {
 	line              int
 	owner, key, value string           // the owner is the section or user
@@ -54,10 +53,9 @@ func fieldsOf(path, content string) (all []field) {
 		for _, s := range section.ParseDocument(content, d.Bare).Sections {
 			for _, e := range s.Entries {
 				rule, _ := d.Property(s.Type, e.Key)
-				if s.Type == "webhook" && e.Key == "url" && mayHaveTokenInPath(e.Value) {
-					rule = secretText
-				}
-				all = append(all, field{e.Line, s.Type + ": " + s.ID, e.Key, e.Value, rule})
+				f := Setting{s.Type, e.Key, rule}.with(e.Value)
+				f.line, f.owner = e.Line, s.Type+": "+s.ID
+				all = append(all, f)
 			}
 		}
 	}
@@ -73,14 +71,16 @@ func fieldsOf(path, content string) (all []field) {
 		}
 	case user.File:
 		for _, r := range user.ParseDocument(content).Records() {
-			// "x" and "x!TYPE" only say that the keys are in priv/tfa.cfg.
-			if keys := r.Field(keysField); r.Kind == "user" && keys != "x" && !strings.HasPrefix(keys, "x!") {
+			if keys := r.Field(keysField); r.Kind == "user" && !isFactorPointer(keys) {
 				all = append(all, field{r.Line, r.Field(0), "keys", keys, secretText})
 			}
 		}
 	}
 	return all
 }
+
+// isFactorPointer reports whether the keys of a user only say that the real ones are in priv/tfa.cfg.
+func isFactorPointer(keys string) bool { return keys == "x" || strings.HasPrefix(keys, "x!") }
 
 // publicHeaders are the HTTP headers of a webhook that are known to hold no credentials.
 var publicHeaders = []string{"name=accept", "name=content-type", "name=user-agent"}
@@ -94,23 +94,41 @@ func (f field) item() string {
 	return strings.ToLower(first)
 }
 
-// split returns the part of a value that may be shown and the part that may not. Only a property
-// string can have both.
+// isMarked reports whether the schema says that the whole value is secret.
+func (f field) isMarked() bool {
+	isPublic := slices.Contains(publicHeaders, f.item()) || f.key == "keys" && isFactorPointer(f.value)
+	return f.rule != nil && f.rule.IsSecret && !isPublic
+}
+
+// isFreeText reports whether a field holds a remark for people.
+func (f field) isFreeText() bool {
+	return strings.HasPrefix(f.key, "comment") || strings.HasPrefix(f.key, "notes") || f.key == "description"
+}
+
+// isSecretOption reports whether an option of a property string or of a storage's mount is secret.
+func (f field) isSecretOption(name string) bool {
+	if f.key == "options" {
+		return secret.IsMountOption(name)
+	}
+	return f.rule != nil && f.rule.Format.Keys[name] != nil && f.rule.Format.Keys[name].IsSecret
+}
+
+// split returns the part of a value that may be shown and the part that may not. Only a list of
+// options can have both.
 func (f field) split() (public, hidden string) {
-	isMarked := f.rule != nil && f.rule.IsSecret && !slices.Contains(publicHeaders, f.item())
 	searched := f.value
-	if f.key == "comment" { // the query of a link to a ticket is no secret
+	if f.isFreeText() { // the query of a link to a ticket is no secret
 		searched = strings.ReplaceAll(searched, "?", " ")
 	}
-	if isMarked || len(secret.Parts(f.key, searched)) > 0 {
+	if f.isMarked() || len(secret.Parts(f.key, searched)) > 0 {
 		return "", f.value
 	}
-	if f.rule == nil || f.rule.Format.Keys == nil {
+	if f.key != "options" && (f.rule == nil || f.rule.Format.Keys == nil) {
 		return f.value, ""
 	}
 	var shown, secrets []string
 	for option := range strings.SplitSeq(f.value, ",") {
-		if name, _, _ := strings.Cut(option, "="); f.rule.Format.Keys[name] != nil && f.rule.Format.Keys[name].IsSecret {
+		if name, _, _ := strings.Cut(option, "="); f.isSecretOption(name) {
 			secrets = append(secrets, option)
 		} else {
 			shown = append(shown, option)
@@ -134,56 +152,9 @@ func setValue(path string, l *text.Line, f field, value string) {
 	}
 }
 
-// rewrite gives each field with a secret the value that change returns.
-func rewrite(path, content string, change func(f field, public string) string) string {
-	var lines []text.Line
-	for _, f := range fieldsOf(path, content) {
-		if public, hidden := f.split(); hidden != "" {
-			if lines == nil {
-				lines = text.Lines(content)
-			}
-			setValue(path, &lines[f.line-1], f, change(f, public))
-		}
-	}
-	if lines == nil {
-		return content
-	}
-	return text.Join(lines)
-}
-
 // Remove returns a file that is not a guest's without its secrets.
 func Remove(path, content string) string {
-	return rewrite(path, content, func(_ field, public string) string { return public })
-}
-
-// Hide returns any file with a mask in place of each secret.
-func Hide(path, content string) string {
-	if _, isGuest := layout.GuestOf(path); isGuest {
-		return maskGuestLines(guest.Hide(path, content))
-	}
-	return rewrite(path, content, func(f field, public string) string {
-		if public != "" {
-			return public + "," + secret.Mask
-		}
-		masked := secret.MaskURLs(f.value)
-		isLeft := func(part string) bool { return strings.Contains(masked, part) }
-		if f.rule != nil && f.rule.IsSecret || slices.ContainsFunc(secret.Parts(f.key, f.value), isLeft) {
-			return secret.Mask
-		}
-		return masked
-	})
-}
-
-// maskGuestLines masks secret variables, and the credentials and queries of the URLs in a guest's settings. Its description stays.
-func maskGuestLines(content string) string {
-	lines := text.Lines(content)
-	for i, l := range lines {
-		if !strings.HasPrefix(l.Text, "#") && guest.HasSecretURL(l.Text) {
-			lines[i].Text = secret.MaskURLs(l.Text)
-		}
-		lines[i].Text = maskVariable(lines[i].Text)
-	}
-	return text.Join(lines)
+	return replace(path, content, fieldsOf(path, content), func(f field) string { public, _ := f.split(); return public })
 }
 
 // Restore returns a file that is not a guest's with the secrets of its current version that it does not set itself.
@@ -191,6 +162,7 @@ func Restore(path, content, current string) string { return RestoreSince(path, c
 
 // RestoreSince is Restore for content that was edited from base. A secret that base has was deleted on purpose.
 func RestoreSince(path, content, current, base string) string {
+	content = Reveal(path, content, current)
 	known := slices.DeleteFunc(fieldsOf(path, base), func(f field) bool { _, hidden := f.split(); return hidden == "" })
 	for _, was := range fieldsOf(path, current) {
 		isSameField := func(f field) bool { return f.owner == was.owner && f.key == was.key && f.item() == was.item() }

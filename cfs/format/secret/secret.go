@@ -15,6 +15,9 @@ import (
 // Mask replaces a secret in a message.
 const Mask = "***"
 
+// IsMask reports whether a value is Mask, or the longer one that Proxmox VE's clients know for a guest's password.
+func IsMask(value string) bool { return value == Mask || value == "**********" }
+
 // keys are the settings whose whole value is secret, besides all that end in "password".
 var keys = []string{"apitoken", "client-key", "encryption-key", "keyring", "secret-key", "target-endpoint", "token"}
 
@@ -39,7 +42,7 @@ func MaskURLs(message string) string {
 }
 
 // Parts returns the secret parts of a setting: its whole value, or the credentials and
-// queries of the URLs in it.
+// queries of the URLs in it and the secret variables of an environment.
 func Parts(key, value string) (parts []string) {
 	if value == "" {
 		return nil
@@ -47,8 +50,11 @@ func Parts(key, value string) (parts []string) {
 	if IsKey(key) {
 		return []string{value}
 	}
+	if key == "env" {
+		parts = variablesIn(value)
+	}
 	if !strings.Contains(value, "://") {
-		return nil
+		return parts
 	}
 	for _, m := range userinfo.FindAllStringSubmatch(value, -1) {
 		parts = append(parts, m[1])

@@ -8,7 +8,6 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/sdn"
-	"etcpve/cfs/format/secret"
 )
 
 func (d domain) serverMethods() []method.Method {
@@ -37,18 +36,11 @@ func builtinRecord() method.Record {
 	return method.Record{"ipam": builtinIPAM.ID, "type": builtinIPAM.Type}
 }
 
-// listServers shows the credentials of a server only to callers who may change it.
+// listServers lists the servers that the caller may see.
 func listServers(o objects, path string) func(context.Context, *method.Call) (any, error) {
 	return func(_ context.Context, c *method.Call) (any, error) {
 		wanted := visibleBelow(path)
 		records, err := o.records(c, wanted)
-		for _, r := range records {
-			if url, _ := r["url"].(string); !c.Can(path+"/"+r[o.ID].(string), allocate) {
-				delete(r, "token")
-				delete(r, "key")
-				r.Put("url", secret.MaskURLs(url))
-			}
-		}
 		isListed := slices.ContainsFunc(records, func(r method.Record) bool { return r[o.ID] == builtinIPAM.ID })
 		if o.File == sdn.IPAMsFile && !isListed && wanted(c, builtinIPAM) {
 			records = append(records, builtinRecord())
