@@ -53,7 +53,7 @@ type Kind struct {
 	Repair func(ctx context.Context, j job.Job) error // takes back what a dead agent has done to a guest
 
 	// CanSnapshot reports whether a guest can be backed up in mode snapshot. It is nil where all can.
-	CanSnapshot func(j job.Job, c *guest.Config) bool
+	CanSnapshot func(ctx context.Context, j job.Job, c *guest.Config) bool
 
 	// Store writes into a snapshot of a datastore. It is nil where that cannot be done.
 	Store func(ctx context.Context, j job.Job, how job.Backup, to *datastore.Backup) error
@@ -319,7 +319,7 @@ func (b Backups) backUp(ctx context.Context, o options, j job.Job, kind Kind, be
 		o.guest.mode = "stop"
 	case o.Mode == "stop" && b.managedByHA(j):
 		return errors.New("cannot execute a backup with stop mode on a HA managed and enabled service: use snapshot mode or disable the service")
-	case o.Mode == "snapshot" && kind.CanSnapshot != nil && !kind.CanSnapshot(j, c):
+	case o.Mode == "snapshot" && kind.CanSnapshot != nil && !kind.CanSnapshot(ctx, j, c):
 		o.guest.mode = "suspend"
 	}
 	j.LockWait = power.StartTimeout // the guest's agent has the lock while it starts it

@@ -68,7 +68,7 @@ func newScene(t *testing.T) *scene {
 			Job: func(vmid uint32, params map[string]string, log *task.Log) job.Job {
 				return job.Job{Files: conf.Files{Tree: tree, Node: "n1", Kind: layout.LXC}, Guest: runningGuest{}, VMID: vmid, Params: params, Log: log}
 			},
-			CanSnapshot: func(job.Job, *guest.Config) bool { return false },
+			CanSnapshot: func(context.Context, job.Job, *guest.Config) bool { return false },
 			Repair:      func(context.Context, job.Job) error { return nil },
 			Write: func(ctx context.Context, j job.Job, how job.Backup, to io.Writer) error {
 				switch j.VMID {

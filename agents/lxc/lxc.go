@@ -222,6 +222,7 @@ func (a *Agent) Report(_ string, d Desired, o State, err error) reconcile.Report
 	if d.Config == nil {
 		return r
 	}
+	r.Lines = append(r.Lines, backupLines(d.inputs)...)
 	d.Request = o.Request
 	left, run := plan(d, o)
 	r.Pending, r.Again = run.Pending, run.Again

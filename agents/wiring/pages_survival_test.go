@@ -161,7 +161,7 @@ func (v *visitor) restoresVolumesInPlace() {
 	v.run("mkdir", "-p", v.dir+"/shared/template/cache")
 	v.run("../../contrib/guest/make-template", v.dir+"/shared/template/cache/busybox.tar.gz")
 	v.onNode(1, "pveagent pct create "+vmid+` local:vztmpl/busybox.tar.gz --hostname box --memory 64 --rootfs local:0.05 \
-		--mp0 big:0.01,mp=/srv,backup=1 --mp1 big:0.01,mp=/cache && pveagent vzdump `+vmid+" --storage local")
+		--mp0 big:0.01,mp=/srv,backup=1 --mp1 big:0.01,mp=/cache,backup=0 && pveagent vzdump `+vmid+" --storage local")
 	v.does("#/guest/"+vmid+"/hardware", "mp0: More", "Detach", "?these are removed: mp=/srv, backup=1.", "Detach", ".")
 	v.does("unused0: Attach", "?options that it had as mp0", "Attach", ".")
 	v.saved(file, ",mp=/srv,backup=1")

@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/backup/jobs"
 	"etcpve/agents/guest/view"
 	"etcpve/agents/kit/collection"
+	"etcpve/agents/kit/inventory"
 	cron "etcpve/agents/kit/jobs"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/backupcron"
@@ -220,6 +221,9 @@ func (d domain) included(_ context.Context, c *method.Call) (any, error) {
 			g := cluster.Guests[i]
 			seen, err := view.Node{Tree: d.Tree, Name: g.Node, Kind: g.Kind}.Load(vmid)
 			if err != nil {
+				return nil, err
+			}
+			if seen.Main, err = inventory.WithBackupDefaults(d.Tree, g.Kind, vmid, seen.Main); err != nil {
 				return nil, err
 			}
 			r["type"], r["name"], r["children"] = string(g.Kind), seen.Title(), volumes(seen)

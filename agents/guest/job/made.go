@@ -12,9 +12,11 @@ import (
 
 	"etcpve/agents/guest/baseline"
 	"etcpve/agents/guest/guestkit"
+	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/contenttype"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/trash"
 	"etcpve/cfs/format/upid"
 	"etcpve/cfs/layout"
@@ -274,4 +276,18 @@ func DiskContent(kind layout.Kind) string {
 		return storage.Rootdir
 	}
 	return contenttype.VMVolume
+}
+
+// MarkBackedUp has new volumes of a container backed up unless their lines say otherwise.
+func (j Job) MarkBackedUp(ctx context.Context, vmid uint32, volumes ...string) error {
+	return j.Patiently(ctx, func() error { return inventory.MarkBackedUp(ctx, j.Tree, j.Kind, vmid, volumes...) })
+}
+
+// WithBackupDefaults returns settings of the task's guest as a backup sees them; see guest.WithBackupDefaults.
+func (j Job) WithBackupDefaults(ctx context.Context, s *guest.Section) (stated *guest.Section, err error) {
+	err = j.Patiently(ctx, func() (err error) {
+		stated, err = inventory.WithBackupDefaults(j.Tree, j.Kind, j.VMID, s)
+		return err
+	})
+	return stated, err
 }

@@ -214,6 +214,9 @@ func (s *session) configure(ctx context.Context, c command) error {
 	if err := s.recordLayout(ctx); err != nil {
 		return err
 	}
+	if err := s.MarkBackedUp(ctx, s.VMID, guest.RemoveBackupKeys(told.Main, guest.BackupDefaults(s.Kind, told.Main))...); err != nil {
+		return err
+	}
 	told.Main.Set("lock", guestkit.LockCreate)
 	err = s.editReserved(ctx, func(now *guest.Config) {
 		told.Main.SetIdentity(now.Main.Identity()) // the one that was adopted

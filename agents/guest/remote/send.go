@@ -18,6 +18,7 @@ import (
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/verbs"
 	"etcpve/agents/kit/endpoint"
+	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/websocket"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
@@ -225,7 +226,16 @@ func (s *sending) carry(ctx context.Context) error {
 		s.Log.Printf("volume '%s' is '%s' on the target", c.volume, made)
 		s.renamed[c.volume] = made
 	}
+	record, err := inventory.Load(s.Tree, s.VMID)
+	if err != nil {
+		return err
+	}
+	isBackedUp := map[string]bool{}
+	for old, made := range s.renamed {
+		isBackedUp[made] = record.IsBackedUp(old)
+	}
 	move.Rename(s.p.config, s.renamed)
+	s.p.config.Main = guest.WithBackupDefaults(s.Kind, s.p.config.Main, func(volume string) bool { return isBackedUp[volume] })
 	firewall, err := s.firewall(ctx)
 	if err != nil {
 		return err

@@ -189,6 +189,7 @@ func (t Tracker) Update(ctx context.Context, vmid uint32) error {
 
 // complete gives requests what their keys had, and lists the volumes that have left as unused.
 func (t Tracker) complete(ctx context.Context, c *guest.Config, r *inventory.Record) error {
+	r.FollowBackupMarks(inventory.Summarize(c))
 	restored, err := t.restoreSystem(ctx, c, r)
 	if err != nil {
 		return err

@@ -304,7 +304,10 @@ func (k *cloning) disk(ctx context.Context, v *guest.Volume) (*Copy, error) {
 			}
 		}
 		v.Volume = made
-		return nil, err
+		if err != nil {
+			return nil, err
+		}
+		return nil, k.MarkBackedUp(ctx, k.newID, made)
 	}
 	k.Log.Printf("create full clone of drive %s (%s)", v.Key, v.Volume)
 	from := v.Volume
@@ -316,6 +319,9 @@ func (k *cloning) disk(ctx context.Context, v *guest.Volume) (*Copy, error) {
 	}
 	made, err := k.Alloc(ctx, target, r)
 	if err != nil {
+		return nil, err
+	}
+	if err := k.MarkBackedUp(ctx, k.newID, made); err != nil {
 		return nil, err
 	}
 	w := job.Wish{Volume: *v}

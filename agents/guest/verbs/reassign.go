@@ -146,6 +146,13 @@ func (j Work) give(ctx context.Context, v guest.Volume, target uint32, key, made
 		if err := inventory.NoteReassignment(ctx, in.Tree, j.VMID, v.Key, target, key); err != nil {
 			return err
 		}
+		source, err := inventory.Load(in.Tree, j.VMID)
+		if err == nil && source.IsBackedUp(v.Volume) {
+			err = in.MarkBackedUp(ctx, target, made)
+		}
+		if err != nil {
+			return err
+		}
 		if err := in.Edit(ctx, target, func(c *guest.Config) error { return attach(c, key, renamed) }); err != nil {
 			return err
 		}

@@ -86,7 +86,7 @@ func (j Work) ReplaceBy(ctx context.Context, c *guest.Config, contained []guest.
 	}
 	var doomed, kept []string
 	err = j.SaveRestored(ctx, contained, c, func(now *guest.Config) error {
-		doomed, kept = j.splitOldVolumes(ctx, now, c, contained, record.Successors())
+		doomed, kept = j.splitOldVolumes(ctx, now, c, contained, record)
 		now.Main, now.Pending = c.Main.Clone(), c.Pending
 		clear(now.Snapshots)
 		clear(now.Special)
@@ -113,7 +113,7 @@ func (j Work) ReplaceBy(ctx context.Context, c *guest.Config, contained []guest.
 // splitOldVolumes sorts the volumes of a guest that is being replaced into those to delete and
 // those to list as unused. ISO images, other guests' volumes and volumes that the restored
 // configuration names again are in neither list.
-func (j Work) splitOldVolumes(ctx context.Context, old, restored *guest.Config, contained []guest.Volume, successors map[string]string) (doomed, kept []string) {
+func (j Work) splitOldVolumes(ctx context.Context, old, restored *guest.Config, contained []guest.Volume, record inventory.Record) (doomed, kept []string) {
 	replaced := map[string]bool{}
 	for _, s := range append(slices.Collect(maps.Values(old.Snapshots)), old.Main, old.Pending) {
 		replaced[s.Get("vmstate")] = true // saved memory is useless without its snapshot
@@ -121,9 +121,9 @@ func (j Work) splitOldVolumes(ctx context.Context, old, restored *guest.Config, 
 			replaced[v.Volume] = replaced[v.Volume] || v.IsCloudInit()
 		}
 	}
-	present := job.VolumesIn(j.Kind, old.Main)
+	present, successors := job.VolumesIn(j.Kind, old.Main), record.Successors()
 	renamed := renumberedTo(j.VMID, contained) // the guest may have had another VMID when it was backed up
-	for _, v := range guest.BackupVolumes(j.Kind, old.Main) {
+	for _, v := range guest.BackupVolumes(j.Kind, guest.WithBackupDefaults(j.Kind, old.Main, record.IsBackedUp)) {
 		isIn := func(archived []guest.Volume) bool {
 			return slices.ContainsFunc(archived, func(c guest.Volume) bool {
 				return c.Key == v.Key && c.Options["mp"] == v.Options["mp"] && !isAnotherDisk(v.Volume.Volume, c.Volume, archived, present, successors)

@@ -130,7 +130,7 @@ func (j Work) replacedVolumes(ctx context.Context, old, restored *guest.Config, 
 	if err != nil {
 		return nil, err
 	}
-	doomed, _ := j.splitOldVolumes(ctx, old, restored, contained, record.Successors())
+	doomed, _ := j.splitOldVolumes(ctx, old, restored, contained, record)
 	options := strings.Join(slices.Collect(maps.Values(j.Params)), " ")
 	return slices.DeleteFunc(doomed, func(volume string) bool { return strings.Contains(options, volume) }), nil
 }

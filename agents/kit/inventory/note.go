@@ -11,6 +11,7 @@ import (
 
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/inventoryfile"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
@@ -91,6 +92,7 @@ func VolumeOf(value string) string {
 // deliberate: a volume that it removes is forgotten, and the sizes that it writes are true. The notes are applied last.
 func NoteEdit(ctx context.Context, tree string, vmid uint32, before, after Summary, notes ...func(*Record)) error {
 	return Update(ctx, tree, vmid, func(r *Record) {
+		r.passBackupMarks(before, after)
 		r.noteNames(before, after)
 		r.noteDrives(vmid, before, after)
 		r.forgetReassignments(before.Drives, after.Drives)
@@ -158,7 +160,17 @@ func (r Record) Successors() map[string]string {
 
 // NoteNewVolume records a volume that was made for a guest and is not in its file yet.
 func NoteNewVolume(ctx context.Context, tree string, vmid uint32, volume string) error {
-	return update(ctx, tree, vmid, func(r *Record) error { r.noteNewVolume(volume); return nil })
+	g, _, err := view.Dir(tree).Locate(vmid)
+	if err != nil {
+		return err
+	}
+	return update(ctx, tree, vmid, func(r *Record) error {
+		r.noteNewVolume(volume)
+		if g.Kind == layout.LXC {
+			r.markBackedUp(volume)
+		}
+		return nil
+	})
 }
 
 // noteLock remembers a lock that is set. That of a creation comes with the file, and is seen when it goes.
@@ -300,6 +312,12 @@ func (r *Record) Inherit(earlier Record, renamed map[string]string) {
 	for _, volume := range earlier.TakenOut {
 		r.TakeOut(now(volume))
 	}
+	for old, volume := range renamed {
+		if earlier.IsBackedUp(old) {
+			delete(r.Identity, inventoryfile.BackupKey(old))
+			r.markBackedUp(volume)
+		}
+	}
 	r.GivenAway, r.Received, r.Backups = earlier.GivenAway, earlier.Received, earlier.Backups
 	r.DeletedSnapshots, r.EarlierVMGenIDs, r.System = earlier.DeletedSnapshots, earlier.EarlierVMGenIDs, earlier.System
 }
@@ -375,6 +393,7 @@ func (r *Record) TakeBack(volume string) { r.TakenOut = without(r.TakenOut, volu
 // Drop forgets a volume.
 func (r *Record) Drop(volume string) {
 	delete(r.Volumes, volume)
+	delete(r.Identity, inventoryfile.BackupKey(volume))
 	r.TakeBack(volume)
 	for _, successors := range []map[string]string{r.Replaced, r.ReusedNames} {
 		maps.DeleteFunc(successors, func(_, successor string) bool { return successor == volume })

@@ -46,7 +46,7 @@ type Record struct {
 	ReusedNames map[string]string `json:"reused-names,omitempty"`
 	// TakenOut lists the unused volumes that the agent has listed because the operator had removed their lines.
 	TakenOut []string `json:"taken-out,omitempty"`
-	// Identity has the MAC address of each NIC, the UUIDs of smbios1 and vmgenid, and the guest's ID.
+	// Identity has the MAC address of each NIC, the UUIDs of smbios1 and vmgenid, the guest's ID, and the marks of IsBackedUp.
 	Identity map[string]string `json:"identity,omitempty"`
 	// PCILayout is the virtual hardware of a VM without the setting pci-layout; see package pcilayout.
 	PCILayout string `json:"pci-layout,omitempty"`

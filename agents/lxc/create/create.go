@@ -87,7 +87,7 @@ func (w work) create(ctx context.Context) error {
 		return err
 	}
 	defer from.Close()
-	c, contained, err := w.wanted(ctx, from)
+	c, archived, err := w.wanted(ctx, from)
 	if err == nil && w.restores() {
 		err = job.CheckText(c) // before anything is unpacked
 	}
@@ -101,6 +101,7 @@ func (w work) create(ctx context.Context) error {
 	if err := claim(ctx); err != nil {
 		return err
 	}
+	contained := containedVolumes(archived)
 	unpacked := &surveyedOrigin{origin: from, dir: w.dir, contained: contained, replaces: w.Replaces()}
 	if err = w.CheckSameGuest(ctx, c.Main.Identity()); err == nil {
 		err = w.makeRoom(ctx, c, from, contained)
@@ -115,6 +116,7 @@ func (w work) create(ctx context.Context) error {
 		err = w.Write(ctx, layout.FirewallPath(w.VMID), files.Firewall)
 	}
 	if err == nil {
+		w.removeBackupDefaults(c.Main, archived)
 		err = w.complete(ctx, c, unpacked.contained, files.Lock)
 	}
 	if err != nil {
@@ -178,13 +180,13 @@ func (w work) defaults(s *guest.Section) {
 }
 
 // wanted is the configuration as it was asked for, with volumes that are yet to be made.
-// Contained are the volumes whose files the backup has.
-func (w work) wanted(ctx context.Context, from origin) (c *guest.Config, contained []guest.Volume, err error) {
+// Archived are the settings in the backup, which are empty for a template.
+func (w work) wanted(ctx context.Context, from origin) (c *guest.Config, archived *guest.Section, err error) {
 	ch, err := edit.Read(edit.Rules{Kind: layout.LXC}, w.Params)
 	if err != nil {
 		return nil, nil, err
 	}
-	c = guest.New(layout.LXC, w.VMID)
+	c, archived = guest.New(layout.LXC, w.VMID), guest.NewSection()
 	c.Main = ch.Set
 	for _, key := range c.Main.Series("unused") {
 		w.Log.Warnf("ignoring %s: a new container has no unused volumes", key)
@@ -198,12 +200,8 @@ func (w work) wanted(ctx context.Context, from origin) (c *guest.Config, contain
 		if err := w.takeOver(ctx, text, c.Main); err != nil {
 			return nil, nil, err
 		}
-		archived, _ := guest.Parse(layout.LXC, w.VMID, text)
-		for _, v := range guest.BackupVolumes(layout.LXC, archived.Main) {
-			if v.Included {
-				contained = append(contained, v.Volume)
-			}
-		}
+		backup, _ := guest.Parse(layout.LXC, w.VMID, text)
+		archived = backup.Main
 	}
 	if err := w.ApplyProfile(c.Main); err != nil {
 		return nil, nil, err
@@ -214,7 +212,7 @@ func (w work) wanted(ctx context.Context, from origin) (c *guest.Config, contain
 		identity.Address(layout.LXC, c.Main, cluster.Get("mac_prefix"), true)
 	}
 	ch.Complete(cluster)
-	return c, contained, nil
+	return c, archived, nil
 }
 
 // prepare refuses settings that cannot work, unless they are those of a backup. It also removes the

@@ -61,6 +61,23 @@ func (w work) takeOverVolumes(ctx context.Context, backup, given *guest.Section)
 	return nil
 }
 
+// containedVolumes returns the volumes whose files a backup with some settings has.
+func containedVolumes(archived *guest.Section) (contained []guest.Volume) {
+	for _, v := range guest.BackupVolumes(layout.LXC, archived) {
+		if v.Included {
+			contained = append(contained, v.Volume)
+		}
+	}
+	return contained
+}
+
+// removeBackupDefaults takes the key backup out of the restored lines that had it only in the backup. Their
+// volumes are new, so they are backed up without it.
+func (w work) removeBackupDefaults(restored, archived *guest.Section) {
+	isGiven := func(v guest.Volume) bool { return w.Text(v.Key) != "" }
+	guest.RemoveBackupKeys(restored, slices.DeleteFunc(guest.BackupDefaults(layout.LXC, archived), isGiven))
+}
+
 // replacedStorages returns the storages of the container that a restore replaces, by the keys of its volumes.
 func (w work) replacedStorages(ctx context.Context) (map[string]string, error) {
 	if !w.Bool("force") {

@@ -75,6 +75,9 @@ func (w *work) write(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	if c.Main, err = w.WithBackupDefaults(ctx, c.Main); err != nil {
+		return err
+	}
 	if w.maps, err = guest.IDMaps(c.Main); err != nil {
 		return err
 	}
@@ -131,10 +134,14 @@ func (w *work) read(ctx context.Context, c *guest.Config, running bool) error {
 	w.Log.Printf("backup mode: %s", mode)
 	if running {
 		r, _, err := record.Dir(w.at.RunDir).Load(w.VMID)
-		if err == nil {
-			err = w.checkMounted(c.Main, r.Section(), mode)
-		}
 		if err != nil {
+			return err
+		}
+		inEffect, err := w.WithBackupDefaults(ctx, r.Section())
+		if err != nil {
+			return err
+		}
+		if err := w.checkMounted(c.Main, inEffect, mode); err != nil {
 			return err
 		}
 	}

@@ -133,10 +133,8 @@ func Repair(ctx context.Context, j job.Job) error {
 	if err != nil {
 		return job.Gone(err)
 	}
-	for _, v := range guest.BackupVolumes(w.Kind, c.Main) {
-		if v.Included {
-			w.volumes = append(w.volumes, v.Volume)
-		}
+	if err := w.findVolumes(ctx, c); err != nil {
+		return err
 	}
 	return w.end(ctx)
 }

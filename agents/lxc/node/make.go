@@ -54,6 +54,9 @@ func (n Node) Volume(ctx context.Context, j job.Job, vmid uint32, w *job.Wish, m
 	if err := j.Allocate(ctx, vmid, w, storageID, r); err != nil {
 		return err
 	}
+	if err := j.MarkBackedUp(ctx, vmid, w.Volume.Volume); err != nil {
+		return err
+	}
 	return n.format(ctx, w.Volume.Volume, r.Format == storage.Subvol, owner)
 }
 

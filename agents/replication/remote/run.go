@@ -13,6 +13,7 @@ import (
 
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/move"
+	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/pcilayout"
 	"etcpve/agents/kit/replica"
@@ -166,6 +167,11 @@ func (s side) exportConfig(ctx context.Context, j replica.RemoteJob) (string, er
 	if err := pcilayout.Export(s.Tree, c); err != nil {
 		return "", err
 	}
+	settings, err := inventory.WithBackupDefaults(s.Tree, s.Kind, s.VMID, c.Main)
+	if err != nil {
+		return "", err
+	}
+	c.Main = settings
 	return c.Encode()
 }
 

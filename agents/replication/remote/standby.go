@@ -72,8 +72,9 @@ func (s side) useCopy(c *guest.Config, own replica.Copy, replaced bool) {
 	}
 	local := job.Owned(s.Kind, c.Main)
 	if own.Config != "" {
-		received, _ := guest.Parse(s.Kind, s.VMID, own.Config) // it was checked when it came
-		pcilayout.Extract(received.Main)                       // showCopy records it
+		received, _ := guest.Parse(s.Kind, s.VMID, own.Config)                             // it was checked when it came
+		pcilayout.Extract(received.Main)                                                   // showCopy records it
+		guest.RemoveBackupKeys(received.Main, guest.BackupDefaults(s.Kind, received.Main)) // and these
 		if parent := c.Main.Get("parent"); parent != "" {
 			received.Main.Set("parent", parent)
 		}
@@ -105,6 +106,9 @@ func (s side) showCopy(ctx context.Context, own replica.Copy, locked bool) error
 	if err := s.recordLayout(ctx, own); err != nil {
 		return err
 	}
+	if err := s.recordBackupDefaults(ctx, own); err != nil {
+		return err
+	}
 	if own.Config != "" {
 		rules, err := s.Read(ctx, layout.FirewallPath(s.VMID))
 		if err = job.Gone(err); err == nil && own.Firewall == "" && len(rules) > 0 {
@@ -133,6 +137,18 @@ func (s side) recordLayout(ctx context.Context, own replica.Copy) error {
 	}
 	received, _ := guest.Parse(s.Kind, s.VMID, own.Config) // it was checked when it came
 	return pcilayout.Assign(ctx, s.Tree, s.VMID, cmp.Or(pcilayout.Extract(received.Main), pcilayout.Legacy))
+}
+
+// recordBackupDefaults has the volumes of a copy backed up by default if the other cluster's are.
+func (s side) recordBackupDefaults(ctx context.Context, own replica.Copy) error {
+	received, _ := guest.Parse(s.Kind, s.VMID, own.Config) // it was checked when it came
+	var volumes []string
+	for _, v := range guest.BackupDefaults(s.Kind, received.Main) {
+		if disk, isCopied := own.Disks[v.Key]; isCopied {
+			volumes = append(volumes, disk.Volume)
+		}
+	}
+	return s.MarkBackedUp(ctx, s.VMID, volumes...)
 }
 
 // withCopy calls do with this node's copy of a standby, while no run can change it.

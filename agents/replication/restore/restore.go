@@ -62,7 +62,7 @@ func (o Order) Create(ctx context.Context, c *guest.Config, confirm func() error
 		o.Say("%s: restored to '%s'", key, volume)
 	}
 	if err == nil {
-		err = pcilayout.Inherit(ctx, o.To.Tree, o.From.VMID, c.VMID)
+		err = errors.Join(pcilayout.Inherit(ctx, o.To.Tree, o.From.VMID, c.VMID), o.To.MarkBackedUp(ctx, c.VMID, created...))
 	}
 	if err == nil {
 		err = confirm()

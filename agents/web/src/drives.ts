@@ -41,13 +41,13 @@ export function movedDisk(rules: Properties, settings: Settings, key: string, to
 	return { [key]: "", [to]: gainsThread ? withKey(options, value, "iothread", "1") : value };
 }
 
-/** The volumes that a backup leaves out: "scsi1", "mp0 (/srv)". Paths of the node are no volumes. */
-export function notBackedUp(settings: Settings): string[] {
+/** The volumes that a backup leaves out: "scsi1", "mp0 (/srv)". Paths of the node are no volumes. A container's status names the included mount points. */
+export function notBackedUp(settings: Settings, included: string[] = []): string[] {
 	return Object.entries(settings).flatMap(([key, value]) => {
 		const { backup, mp } = split({}, String(value));
 		if (isDrive(key)) return !isCD(value) && /^(0|no|off|false)$/.test(backup ?? "") ? key : [];
 		const isVolume = /^mp\d+$/.test(key) && !/^(volume=)?\//.test(value);
-		return isVolume && !/^(1|yes|on|true)$/.test(backup ?? "") ? `${key} (${mp})` : [];
+		return isVolume && !/^(1|yes|on|true)$/.test(backup ?? String(included.includes(key))) ? `${key} (${mp})` : [];
 	});
 }
 

@@ -8,6 +8,7 @@ import { Diff } from "./parts/diff";
 import { isOn } from "./parts/field";
 import { openForm, Part, Setting, Settings, type Typed } from "./parts/form";
 import { once, useLoad } from "./parts/load";
+import { useBackedUpMountPoints } from "./parts/status";
 import { guestPath, isUp, nameOf, type Resource, snapshot } from "./store";
 import { t } from "./texts";
 
@@ -51,7 +52,7 @@ export async function backUp(g: Resource) {
 
 /** What a backup does to a running guest, and the volumes that it leaves out. */
 function Consequences({ of: g, mode }: { of: Resource; mode?: string }) {
-	const lacking = notBackedUp(useLoad<Typed>(`${guestPath(g)}/config`, { current: 1 }, once).data ?? {});
+	const lacking = notBackedUp(useLoad<Typed>(`${guestPath(g)}/config`, { current: 1 }, once).data ?? {}, useBackedUpMountPoints(g));
 	const needsSnapshots = g.type === "lxc" && isUp(g);
 	const feature = useLoad<Result<"/nodes/*/*/*/feature">>(needsSnapshots ? `${guestPath(g)}/feature` : "", { feature: "snapshot" }, once).data;
 	return (

@@ -68,6 +68,7 @@ test("a disk that is attached gets the bus of the others, and boots if no other 
 
 test("backups leave out mount points unless told, and disks if told", () => {
 	assert.deepEqual(notBackedUp({ rootfs: "a:1", mp0: "a:1,mp=/a,backup=1", mp1: "a:1,mp=/media", mp2: "/srv,mp=/srv" }), ["mp1 (/media)"]);
+	assert.deepEqual(notBackedUp({ mp0: "a:1,mp=/new", mp1: "a:1,mp=/cache,backup=0", mp2: "a:1,mp=/old" }, ["mp0", "mp1"]), ["mp1 (/cache)", "mp2 (/old)"]);
 	assert.deepEqual(notBackedUp({ scsi0: "a:1", scsi1: "a:1,backup=0", ide2: "none,media=cdrom,backup=0" }), ["scsi1"]);
 });
 

@@ -78,7 +78,7 @@ var (
 		"volume":       s.Named("pve-lxc-mp-string").Bare().Must().Help("The volume as STORAGE:NAME, STORAGE:SIZE in GiB to create one, or a device or directory of the host."),
 	}
 	mountKeys = rootfsKeys.With(s.Keys{
-		"backup":    s.Bool().Help("Include the mount point in backups; the default is 0."),
+		"backup":    s.Bool().Help("Include the mount point in backups. The default is 1, but 0 for a volume that Proxmox VE or an older release has created."),
 		"keepattrs": s.Bool().Else(0).Help("Give the volume's root the owner and mode of the directory on which it is mounted."),
 		"mp":        s.Named("pve-lxc-mp-string").Must().Help("Path in the container at which the volume is mounted."),
 	})

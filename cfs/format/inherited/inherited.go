@@ -51,6 +51,9 @@ const (
 
 	// UnmarkedDirectory is a shared directory storage whose marker is not recorded.
 	UnmarkedDirectory Kind = "unmarked-directory"
+
+	// VolumeWithoutBackup is a container's mount point without the key backup that backups leave out.
+	VolumeWithoutBackup Kind = "volume-without-backup"
 )
 
 // An Entry is a line of File.

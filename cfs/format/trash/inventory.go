@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"time"
 
@@ -71,17 +72,27 @@ func (b Bin) RecordWithID(vmid uint32, id string) ([]byte, error) {
 func (b Bin) withNewID(record []byte, id string) ([]byte, error) {
 	var known struct{ Identity, Volumes map[string]any }
 	if json.Unmarshal(record, &known) == nil && len(known.Identity)+len(known.Volumes) > 0 {
-		return withID(record, id, ""), nil
+		return withID(record, id, origin{}), nil
 	}
 	read := b.Members
 	if read == nil {
 		read = b.View.Members
 	}
 	pciLayout, err := inventoryfile.NewLayout(read())
-	return withID(record, id, pciLayout), err
+	return withID(record, id, origin{pciLayout: pciLayout}), err
 }
 
-func withID(record []byte, id, pciLayout string) []byte {
+// An origin is what a record gets together with the guest's identity.
+type origin struct {
+	pciLayout   string
+	backupMarks map[string]string
+}
+
+func originOf(record []byte) origin {
+	return origin{pciLayout: inventoryfile.PCILayout(record), backupMarks: inventoryfile.BackupMarks(record)}
+}
+
+func withID(record []byte, id string, o origin) []byte {
 	var known struct{ Identity map[string]string }
 	var fields map[string]json.RawMessage
 	if json.Unmarshal(record, &known) != nil || json.Unmarshal(record, &fields) != nil || fields == nil { // a damaged record counts as empty
@@ -89,10 +100,11 @@ func withID(record []byte, id, pciLayout string) []byte {
 	}
 	identity := map[string]string{}
 	maps.Copy(identity, known.Identity)
+	maps.Copy(identity, o.backupMarks)
 	identity[inventoryfile.IDKey] = id
 	fields["identity"], _ = json.Marshal(identity) // strings always encode
-	if delete(fields, "pci-layout"); pciLayout != "" {
-		fields["pci-layout"], _ = json.Marshal(pciLayout)
+	if delete(fields, "pci-layout"); o.pciLayout != "" {
+		fields["pci-layout"], _ = json.Marshal(o.pciLayout)
 	}
 	fields["format"] = fmt.Append(nil, inventoryfile.Format)
 	fields["serial"] = fmt.Append(nil, inventoryfile.Serial(record)+1) // so a copy of the tree that follows brings its own record
@@ -100,20 +112,20 @@ func withID(record []byte, id, pciLayout string) []byte {
 	return append(text, '\n')
 }
 
-// passIdentity gives the identity and the PCI layout of an entry's guest to its new VMID.
+// passIdentity gives the identity and the origin of an entry's guest to its new VMID.
 func (b Bin) passIdentity(e Entry, vmid uint32) error {
 	record, err := b.View.Read(e.file(inventoryEnding))
 	if err != nil && e.State != Stored {
 		record, err = b.inventory(e.VMID)
 	}
 	if id := inventoryfile.ID(record); id != "" {
-		pciLayout := inventoryfile.PCILayout(record)
+		o := originOf(record)
 		err = b.editInventory(vmid, func(record []byte) ([]byte, error) {
 			has := inventoryfile.ID(record)
-			if has != "" && inventoryfile.PCILayout(record) == pciLayout {
+			if has != "" && reflect.DeepEqual(originOf(record), o) {
 				return nil, nil
 			}
-			return withID(record, cmp.Or(has, id), pciLayout), nil
+			return withID(record, cmp.Or(has, id), o), nil
 		})
 	}
 	return draft.IgnoreMissing(err)

@@ -45,6 +45,7 @@ var Table = []Default{
 	openForwarding,
 	unverifiedRealms,
 	unmarkedDirectories,
+	volumesWithoutBackup,
 }
 
 // A Finding is a place that behaves by an unsafe default.

@@ -14,6 +14,12 @@ export const configFile = (g: Resource) => `nodes/${g.node}/${g.type === "lxc" ?
 /** The status of a file; "" is not read. */
 export const useStatus = (path: string, seconds = 5) => useLoad<FileStatus>(path && "/etcpve/status", { path }, seconds).data;
 
+/** The mount points of a container that a backup includes. The record beside a volume decides if its line does not. */
+export function useBackedUpMountPoints(g: Resource): string[] {
+	const facts = useStatus(g.type === "lxc" ? configFile(g) : "")?.facts;
+	return facts?.find((fact) => fact.key === "backed-up")?.value.split(" ") ?? [];
+}
+
 /** The VMID of the guest that a configuration, power or firewall file is about. */
 export const vmidOf = (path: string) => Number(/(?:qemu-server|lxc|^power|^firewall)\/(\d+)(?:\.conf|\.fw)?$/.exec(path)?.[1]) || undefined;
 

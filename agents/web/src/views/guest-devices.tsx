@@ -22,7 +22,7 @@ import type { Offers } from "../parts/actions";
 import { choice, listOf, storagesFor } from "../parts/choices";
 import { Ordered } from "../parts/controls";
 import { type Editor, type Form, Part, Setting, Settings, type Typed, useEditor } from "../parts/form";
-import { configFile } from "../parts/status";
+import { configFile, useBackedUpMountPoints } from "../parts/status";
 import { formatOn, newDisk } from "../parts/volumes";
 import { diskContent, nameOf, type Resource, snapshot } from "../store";
 import { labelOf, t } from "../texts";
@@ -55,13 +55,16 @@ function BootOrder({ values, set }: Editor) {
 	);
 }
 
-const MountOptions = ({ name }: { name: string }) => (
-	<>
-		<Settings of={name} names="mp mountoptions" />
-		<Setting name={`${name}.backup`} help="" />
-		<Settings of={name} names="ro replicate quota acl" />
-	</>
-);
+function MountOptions({ of: g, name }: { of: Resource; name: string }) {
+	const isBackedUp = useBackedUpMountPoints(g).includes(name);
+	return (
+		<>
+			<Settings of={name} names="mp mountoptions" />
+			<Setting name={`${name}.backup`} help="" rule={{ default: Number(isBackedUp) }} />
+			<Settings of={name} names="ro replicate quota acl" />
+		</>
+	);
+}
 
 function balloonMistake({ balloon, memory }: Typed) {
 	const size = (mebibytes?: string) => bytes(Number(mebibytes) * 2 ** 20);
@@ -118,7 +121,7 @@ function formOf(g: Resource, key: string, value: string): Partial<Form> {
 		return part(
 			<>
 				<ExistingVolume name={key} />
-				<MountOptions name={key} />
+				<MountOptions of={g} name={key} />
 			</>,
 		);
 	if (isDrive(key) && isCD(value) && !isCloudInit(value)) return { body: () => <Medium name={key} node={g.node} /> };
@@ -249,7 +252,7 @@ async function allocate(g: Resource, key: string, volume: string, options = "") 
 	const body = () => (
 		<Part>
 			<NewVolume name={key} kind={g.type} node={g.node} sized={isMount(key)} />
-			{isMount(key) ? <MountOptions name={key} /> : <Settings of={key} names="efitype pre-enrolled-keys version" />}
+			{isMount(key) ? <MountOptions of={g} name={key} /> : <Settings of={key} names="efitype pre-enrolled-keys version" />}
 		</Part>
 	);
 	await configure(g, await readConfig(g), {
