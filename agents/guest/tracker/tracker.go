@@ -56,14 +56,9 @@ func Requests(c *guest.Config) map[string]string {
 // IsNew reports whether a file describes a guest that is yet to be created: it asks for volumes or a system,
 // and neither it nor the record names a volume. A guest that was taken over or upgraded has its volumes.
 func IsNew(c *guest.Config, r inventory.Record) bool {
-	for key := range r.Identity {
-		if key != inventoryfile.IDKey { // which a transaction gives in advance
-			return false
-		}
-	}
 	asksForVolumes := c.Main.SourceKey(c.Kind) != "" || len(job.VolumeRequests(c.Kind, c.Main)) > 0
 	hasVolumes := slices.ContainsFunc(inventory.Mentions(c), func(m inventory.Mention) bool { return inventory.NamedAfter(m.Volume) != 0 })
-	return asksForVolumes && !hasVolumes && len(r.Volumes) == 0 && r.Backups.Continues == ""
+	return asksForVolumes && !hasVolumes && isUnseen(r) && r.Backups.Continues == ""
 }
 
 // Register starts the series of backups of a guest and gives it a uid, if the guest is still new.
@@ -162,6 +157,7 @@ func (t Tracker) Update(ctx context.Context, vmid uint32) error {
 	if err != nil || c.Main.Has("lock") && !HasKeysToCheck(c, r) {
 		return err
 	}
+	correctCreation(c, &r)
 	t.Catalog = t.Catalog.For(vmid)
 	// Storages are asked before the guest's lock is taken: they may be slow.
 	before, requests := c.Text(), Requests(c)

@@ -16,6 +16,7 @@ import (
 	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/replica"
 	"etcpve/agents/storage"
+	"etcpve/agents/storage/series"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/trash"
 	"etcpve/cfs/layout"
@@ -193,6 +194,9 @@ func (j Work) inheritRecord(ctx context.Context, bin trash.Bin, left trash.Entry
 	claims, err := j.Log.Claims()
 	if err != nil {
 		return err
+	}
+	if earlier.Created != 0 { // its series must not change if it is now taken for a guest that has moved in
+		earlier.Backups.Continues = series.OfRecord(earlier)
 	}
 	renamed := map[string]string{}
 	for now, old := range claims {

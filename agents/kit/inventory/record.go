@@ -50,7 +50,9 @@ type Record struct {
 	Identity map[string]string `json:"identity,omitempty"`
 	// PCILayout is the virtual hardware of a VM without the setting pci-layout; see package pcilayout.
 	PCILayout string `json:"pci-layout,omitempty"`
-	// Copied has those of them that another guest had first.
+	// Created is when pmxcfs created the guest's file, in seconds since 1970, or 0 if the guest may be older.
+	Created int64 `json:"created,omitempty"`
+	// Copied has the values of Identity that another guest had first.
 	Copied map[string]string `json:"copied,omitempty"`
 	// System is what ostemplate or clone-from has created.
 	System System `json:"system,omitzero"`

@@ -48,9 +48,11 @@ func (g Guest) Owns(series string, created int64) bool {
 // seconds since 1970, and a random part. Like any series it is 32 hex digits, which older releases require.
 const datedName = "0000000001%010x%12s"
 
-func beginningNow() string {
-	return fmt.Sprintf(datedName, time.Now().Unix(), ofIdentity(inventoryfile.NewID())[:12])
+func dated(created int64, id string) string {
+	return fmt.Sprintf(datedName, created, ofIdentity(id)[:12])
 }
+
+func beginningNow() string { return dated(time.Now().Unix(), inventoryfile.NewID()) }
 
 // Start returns when the guest of a series was created, in seconds since 1970, or 0 if that is unknown.
 func Start(series string) (created int64) {
@@ -66,7 +68,7 @@ func Present(tree string, vmid uint32) (Guest, error) {
 		return Guest{}, err // the record of a removed guest stays for a while
 	}
 	r, err := inventory.Load(tree, vmid)
-	return Guest{Exists: true, Series: ofRecord(r), Unbootable: r.Backups.Unbootable}, err
+	return Guest{Exists: true, Series: OfRecord(r), Unbootable: r.Backups.Unbootable}, err
 }
 
 // Owner returns the VMID of the existing guest that has a series, or 0. The VMID likely is checked first.
@@ -84,16 +86,20 @@ func Owner(tree, series string, likely uint32) (uint32, error) {
 		if err != nil {
 			return 0, err
 		}
-		if ofRecord(r) == series {
+		if OfRecord(r) == series {
 			return g.VMID, nil
 		}
 	}
 	return 0, nil
 }
 
-func ofRecord(r inventory.Record) string {
+// OfRecord returns the series of the guest that has a record, or "" if that has no identity yet.
+func OfRecord(r inventory.Record) string {
 	if r.Backups.Continues != "" || r.ID() == "" {
 		return r.Backups.Continues
+	}
+	if r.Created != 0 {
+		return dated(r.Created, r.ID())
 	}
 	return ofIdentity(r.ID())
 }
@@ -154,7 +160,7 @@ func otherOwner(v *view.View, vmid uint32, series string) (string, error) {
 	delete(owners, inventory.Path(vmid))
 	for path, owner := range owners {
 		r, e := inventory.ReadFile(v, path)
-		if err = errors.Join(err, e); ofRecord(r) == series {
+		if err = errors.Join(err, e); OfRecord(r) == series {
 			return owner, nil
 		}
 	}
@@ -167,7 +173,7 @@ func Unbootable(tree string) (map[string][]int64, error) {
 	owners, err := recordOwners(v)
 	for path := range owners {
 		r, e := inventory.ReadFile(v, path)
-		all[ofRecord(r)], err = append(all[ofRecord(r)], r.Backups.Unbootable...), errors.Join(err, e)
+		all[OfRecord(r)], err = append(all[OfRecord(r)], r.Backups.Unbootable...), errors.Join(err, e)
 	}
 	return all, err
 }

@@ -84,3 +84,12 @@ func PCILayout(record []byte) string {
 	}
 	return r.Layout
 }
+
+// Created returns the record's time of the guest's creation, in seconds since 1970, or 0 if it has none.
+func Created(record []byte) int64 {
+	var r struct{ Created int64 }
+	if json.Unmarshal(record, &r) != nil {
+		return 0
+	}
+	return r.Created
+}

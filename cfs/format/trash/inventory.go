@@ -68,7 +68,7 @@ func (b Bin) RecordWithID(vmid uint32, id string) ([]byte, error) {
 	return b.withNewID(record, id)
 }
 
-// withNewID also decides the PCI layout, unless the record shows that an older release has known the guest.
+// withNewID also decides the PCI layout and notes the time, unless the record shows that an older release has known the guest.
 func (b Bin) withNewID(record []byte, id string) ([]byte, error) {
 	var known struct{ Identity, Volumes map[string]any }
 	if json.Unmarshal(record, &known) == nil && len(known.Identity)+len(known.Volumes) > 0 {
@@ -79,17 +79,21 @@ func (b Bin) withNewID(record []byte, id string) ([]byte, error) {
 		read = b.View.Members
 	}
 	pciLayout, err := inventoryfile.NewLayout(read())
-	return withID(record, id, origin{pciLayout: pciLayout}), err
+	if pciLayout == "" { // a node with an older release would drop the time too
+		return withID(record, id, origin{}), err
+	}
+	return withID(record, id, origin{pciLayout: pciLayout, created: time.Now().Unix()}), err
 }
 
 // An origin is what a record gets together with the guest's identity.
 type origin struct {
 	pciLayout   string
+	created     int64
 	backupMarks map[string]string
 }
 
 func originOf(record []byte) origin {
-	return origin{pciLayout: inventoryfile.PCILayout(record), backupMarks: inventoryfile.BackupMarks(record)}
+	return origin{pciLayout: inventoryfile.PCILayout(record), created: inventoryfile.Created(record), backupMarks: inventoryfile.BackupMarks(record)}
 }
 
 func withID(record []byte, id string, o origin) []byte {
@@ -105,6 +109,9 @@ func withID(record []byte, id string, o origin) []byte {
 	fields["identity"], _ = json.Marshal(identity) // strings always encode
 	if delete(fields, "pci-layout"); o.pciLayout != "" {
 		fields["pci-layout"], _ = json.Marshal(o.pciLayout)
+	}
+	if delete(fields, "created"); o.created != 0 {
+		fields["created"] = fmt.Append(nil, o.created)
 	}
 	fields["format"] = fmt.Append(nil, inventoryfile.Format)
 	fields["serial"] = fmt.Append(nil, inventoryfile.Serial(record)+1) // so a copy of the tree that follows brings its own record
