@@ -66,6 +66,30 @@ func TestMountPointsComeFirstAndFollowTheNode(t *testing.T) {
 	n.until("the mount point is gone", func() bool { return !strings.Contains(n.in("cat", "/proc/mounts"), " /ro ") })
 }
 
+func TestALaterMountIsNotWritableBelowAReadOnlyMountPoint(t *testing.T) {
+	n := newNode(t)
+	shares := n.dir("shares")
+	n.must(unix.Mount("shares", shares, "tmpfs", 0, ""))
+	t.Cleanup(func() { n.must(unix.Unmount(shares, unix.MNT_DETACH)) })
+	n.must(unix.Mount("", shares, "", unix.MS_SHARED, ""))
+	disk := n.dir("shares/disk")
+	n.conf("rootfs: " + n.busybox("box", true) + "\nunprivileged: 1\nmp0: " + shares + ",mp=/shares,ro=1\n")
+	n.power(power.Running)
+	n.await("guest: running")
+	n.must(unix.Mount("disk", disk, "tmpfs", 0, "mode=0777"))
+	n.must(os.WriteFile(filepath.Join(disk, "marker"), []byte("kept"), 0o644))
+	n.in("sh", "-c", "rm -f /shares/disk/marker; true")
+	if _, err := os.Stat(filepath.Join(disk, "marker")); err != nil {
+		t.Fatalf("the container has deleted a file below a read-only mount point: %v", err)
+	}
+
+	n.power(power.Stopped)
+	n.await("guest: stopped")
+	n.power(power.Running)
+	n.await("guest: running")
+	n.expect("rm /shares/disk/marker 2>/dev/null; cat /shares/disk/marker", "kept")
+}
+
 func TestALinkOfAContainerIsNotMounted(t *testing.T) {
 	n := newNode(t)
 	link := filepath.Join(n.dir("data"), "sub")

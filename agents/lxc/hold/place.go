@@ -89,7 +89,8 @@ func (p Place) mount(ctx context.Context, m Mount) error {
 		return err
 	}
 	_ = unix.Unmount(p.aside(m.Key), unix.MNT_DETACH) // only a change that was killed leaves it mounted
-	m.follows, m.locked = true, p.order.Owner.UID != 0 && m.restricts()
+	m.follows = !m.restricts()                        // the kernel would pass a later mount on without the options
+	m.locked = p.order.Owner.UID != 0 && m.restricts()
 	tree, err := m.take(ctx, p.aside(m.Key), covered)
 	if err != nil {
 		return err
