@@ -21,7 +21,7 @@ var diskKeys = volumeKeys.With(s.Keys{
 	"bps_wr":             s.Integer().Help("Limit for writes, in bytes per second. The default is no limit."),
 	"bps_wr_length":      s.Same("bps_wr_max_length", ""),
 	"bps_wr_max_length":  s.Integer().Min(1).Help("Maximum length of a burst at the rate mbps_wr_max, in seconds."),
-	"cache":              s.Choice("none", "writethrough", "writeback", "unsafe", "directsync").Help("Caching mode on the host. The default, none, bypasses the host's page cache."),
+	"cache":              s.Choice("none", "writethrough", "writeback", "unsafe", "directsync").Help("Caching mode on the host. The default, none, bypasses the host's page cache. On Btrfs without nocow, the default is writeback."),
 	"detect_zeroes":      s.Bool().Help("Detect writes of zeros and store them efficiently; the default is 1."),
 	"discard":            s.Choice("ignore", "on").Help("With on, pass the guest's TRIM requests to the storage to free space. The default is ignore."),
 	"format":             s.Choice("raw", "qcow", "qed", "qcow2", "vmdk", "cloop").Help("Image format of the volume."),

@@ -31,6 +31,10 @@ type Volume struct {
 	// would with a page cache in between.
 	SyncOnly, BufferedSync bool
 
+	// NeedsStablePages: the file system computes checksums from the guest's own memory if the page cache is
+	// left out. A guest that changes a page while it is being written would then get read errors.
+	NeedsStablePages bool
+
 	// Unwritable says why the volume may only be read.
 	Unwritable error
 
@@ -103,7 +107,7 @@ func Stack(d Drive, v Volume) map[string]any {
 	if o["format"] != "" {
 		format = o["format"]
 	}
-	direct := d.direct()
+	direct := d.direct(v)
 	common := map[string]any{
 		"cache":     map[string]any{"direct": direct, "no-flush": o["cache"] == "unsafe"},
 		"read-only": d.Reads(),
@@ -165,11 +169,11 @@ func (d Drive) volatile(base, common map[string]any, id string) map[string]any {
 }
 
 // direct reports whether the page cache of the node is left out.
-func (d Drive) direct() bool {
+func (d Drive) direct(v Volume) bool {
 	switch cache := d.Options["cache"]; {
 	case cache == "none" || cache == "directsync":
 		return true
-	case d.CDROM || d.Key == "efidisk0":
+	case d.CDROM || d.Key == "efidisk0" || v.NeedsStablePages:
 		return false
 	default:
 		return !slices.Contains([]string{"writeback", "writethrough", "unsafe"}, cache)
