@@ -288,14 +288,20 @@ func (b Backups) one(ctx context.Context, o options, g layout.Guest, params map[
 	} else {
 		err = errors.New("this node cannot back up guests of this type, because their agent is not running here")
 	}
+	isAborted := err != nil
+	if !isAborted && o.guest.incomplete != nil {
+		err = fmt.Errorf("the backup was kept, but may lack files: %w", o.guest.incomplete)
+	}
 	if err != nil {
 		log.Errorf("Backup of %s %d failed - %s", noun, g.VMID, err)
 		log.Printf("Failed at %s", host.Now().Format(time.DateTime))
-		o.finalHook(ctx, log, "backup-abort")
 	} else {
 		took := time.Since(began).Round(time.Second)
 		log.Printf("Finished Backup of %s %d (%02d:%02d:%02d)", noun, g.VMID, int(took.Hours()), int(took.Minutes())%60, int(took.Seconds())%60)
 		log.Printf("Backup finished at %s", host.Now().Format(time.DateTime))
+	}
+	if isAborted {
+		o.finalHook(ctx, log, "backup-abort")
 	}
 	o.uploadLog(ctx, log)
 	o.finalHook(ctx, log, "log-end")
@@ -329,6 +335,7 @@ func (b Backups) backUp(ctx context.Context, o options, j job.Job, kind Kind, be
 	o.Suspect = func(reason string) {
 		j.Log.Warnf("%s: this backup displaces no intact one", reason)
 	}
+	o.Incomplete = func(reason error) { o.guest.incomplete = errors.Join(o.guest.incomplete, reason) }
 	switch {
 	case o.pipe != "":
 		return b.stream(ctx, o, j, kind)

@@ -29,7 +29,8 @@ import (
 )
 
 // A scene is a node with real task and job agents. Its guests run, have no snapshots, and their
-// archives hold the exclude patterns. The backup of 101 fails, and that of 102 lasts until it is stopped.
+// archives hold the exclude patterns. The backup of 101 fails, that of 102 lasts until it is stopped,
+// and that of 103, if a test adds it, is incomplete.
 type scene struct {
 	*testing.T
 	Backups
@@ -74,6 +75,8 @@ func newScene(t *testing.T) *scene {
 				switch j.VMID {
 				case 101:
 					return errors.New("disk on fire")
+				case 103:
+					how.Incomplete(errors.New("mp0: the child dataset 'db' is not a part of it"))
 				case 102:
 					<-ctx.Done()
 					return ctx.Err()
@@ -358,5 +361,19 @@ func TestTheRepairOfARunCallsTheAbortHooks(t *testing.T) {
 	dir := s.at("local/dump")
 	if got, want := s.read("hook.calls"), "backup-abort suspend 102 lxc "+dir+"\njob-abort  "+dir+"\n"; got != want {
 		t.Errorf("the script was called with %q, want %q", got, want)
+	}
+}
+
+func TestAnIncompleteBackupFailsButIsKeptAndPrunes(t *testing.T) {
+	s := newScene(t)
+	s.put("tree/nodes/n1/lxc/103.conf", "hostname: db\n")
+	s.put("local/dump/vzdump-lxc-103-2025_01_02-03_04_05.tar", "old")
+	if err := s.start().backUp("vmid", "103", "storage", "local", "exclude-path", "/new", "prune-backups", "keep-last=1"); err == nil {
+		t.Error("the run has succeeded, want a failure")
+	}
+	s.await(s.told, "backup failed")
+	s.awaitFile("log/lxc-103.log", "was kept, but may lack files: mp0: the child dataset 'db'")
+	if got := s.read("local/dump/*.tar"); !strings.Contains(got, "/new") || strings.Contains(got, "old") {
+		t.Errorf("got archives with %q, want only the new one", got)
 	}
 }

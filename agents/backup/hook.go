@@ -24,6 +24,7 @@ type guestRun struct {
 	log      guestLog
 	snapshot *datastore.Snapshot // that was completed, nil for archives
 
+	incomplete     error // why the backup lacks files
 	recordingError error // of an entry for the list of failed backups
 }
 

@@ -22,6 +22,10 @@ type Backup struct {
 	// Suspect is told why the backup may lack data that earlier ones have. It must not be nil.
 	Suspect func(reason string)
 
+	// Incomplete is told why the backup lacks data that earlier ones lack too. The backup is kept and
+	// displaces others, but counts as failed. It must not be nil.
+	Incomplete func(reason error)
+
 	// Hook runs the script of the backup for a phase. It is nil without a script.
 	Hook func(ctx context.Context, phase string) error
 }

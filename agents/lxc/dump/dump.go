@@ -195,14 +195,14 @@ func (w *work) choose(c *guest.Config) {
 	w.volumes = guest.InMountOrder(w.volumes)
 }
 
-// checkDatasets keeps the snapshots of ZFS out of the backup, and warns of child datasets.
+// checkDatasets keeps the snapshots of ZFS out of the backup, and reports child datasets.
 func (w *work) checkDatasets(ctx context.Context) {
 	for _, v := range w.volumes {
 		if at, err := w.Catalog.Locate(v.Volume); err == nil && at.Config.Type == "zfspool" {
 			w.how.Exclude = slices.Concat(w.how.Exclude, patternsFor(mounts.ZFSControl, v))
 		}
 		if err := w.Catalog.CheckNotNested(ctx, v.Volume); err != nil {
-			w.Log.Warnf("%s: the backup may lack files: %s", v.Key, err)
+			w.how.Incomplete(fmt.Errorf("%s: %w", v.Key, err))
 		}
 	}
 }
