@@ -135,6 +135,13 @@ type (
 		Proof(say func(format string, args ...any)) Proof
 	}
 
+	// A Scrubber looks for damage a part at a time.
+	Scrubber interface {
+		// Scrub reads the chunks that it has checked longest ago, of those that a garbage collection which began
+		// at a time has found in use. It sets damaged ones aside, marks their snapshots, and fails then.
+		Scrub(ctx context.Context, collected time.Time, say func(format string, args ...any)) error
+	}
+
 	// A Repairer also takes back the chunks that its snapshots have lost.
 	Repairer interface {
 		Keeper

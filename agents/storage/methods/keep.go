@@ -106,14 +106,14 @@ func (d domain) order(ctx context.Context, c *method.Call, kind string) (any, er
 	return task.Asking{Tree: d.Tree, Node: d.Node, Line: c.Line}.Answer(ctx, r)
 }
 
-// runCollect is the task that collects garbage.
+// runCollect is the task that collects garbage, and then looks for damage in what is left.
 func (d domain) runCollect(ctx context.Context, r task.Request, log *task.Log) error {
 	store, err := d.Keeper(ctx, r.Params["storage"])
 	if err != nil {
 		return err
 	}
-	collect := store.Collect
-	if schema.IsTrue(r.Params[keyNow], false) {
+	collect, isUrgent, began := store.Collect, schema.IsTrue(r.Params[keyNow], false), time.Now()
+	if isUrgent {
 		collect = store.CollectNow
 	}
 	err = collect(ctx, sayTo(log))
@@ -121,7 +121,13 @@ func (d domain) runCollect(ctx context.Context, r task.Request, log *task.Log) e
 		log.Printf("skipped: a garbage collection is already running on this datastore")
 		return nil
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	if scrubber, ok := store.(datastore.Scrubber); ok && !isUrgent {
+		return scrubber.Scrub(ctx, began, sayTo(log))
+	}
+	return nil
 }
 
 // sayTo returns a function that logs what a datastore says, and counts its warnings as those of the task.

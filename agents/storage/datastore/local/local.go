@@ -35,6 +35,7 @@ type Store struct {
 var _ interface {
 	datastore.Store
 	datastore.Repairer
+	datastore.Scrubber
 } = Store{}
 
 // The user "backup" of Debian has all files, for a backup server works as that one.
