@@ -22,6 +22,7 @@ type Catalog struct {
 	Run     Runner            // for copies of volumes
 	Locks   string            // directory of the node's own locks; default /var/lock/pve-manager
 	Homes   string            // directory that records the mounts of directory storages; with "" none are checked
+	Pulls   string            // directory that records how far pulls from this node's own datastores have come; may be ""
 	Guest   uint32            // for whom the catalog acts, see CheckOwner; 0 for the operator
 	devices bool
 

@@ -136,6 +136,7 @@ func (p env) recentSamples() sample.Recent {
 func (p env) catalog() storage.Catalog {
 	c := storage.Catalog{Tree: p.Tree, Node: p.Node, Run: host.System{}, Plugins: plugins.Storage(host.System{}, p.Tree), HasMounted: inuse.ByContainer}
 	c.Homes = filepath.Join(cmp.Or(p.Run, "/var/lib/pve-manager"), "storage-mounts")
+	c.Pulls = filepath.Join(cmp.Or(p.Run, "/var/lib/pve-manager"), "pulls")
 	if p.Run != "" {
 		c.Locks = filepath.Join(p.Run, "storage")
 	}

@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"path/filepath"
 	"slices"
 	"strconv"
+	"time"
 
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
@@ -18,6 +21,7 @@ import (
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/statefile"
 )
 
 // pullTask is the type of task that copies backups from another datastore, as Proxmox Backup
@@ -31,7 +35,7 @@ var pullKeys = []string{keyFrom, "vmid", "bwlimit", "older"}
 func (d domain) pulls() []method.Method {
 	return []method.Method{
 		{At: "POST /etcpve/nodes/{node}/storage/{storage}/pull", Tool: "pvesm pull <storage> <from>", OnNode: true, Do: d.pull,
-			Text:  "Pull backups from another datastore. Only backups newer than the existing ones are copied. Copies that have failed a verification are repaired.",
+			Text:  "Pull backups from another datastore. Only backups newer than the last copy are copied. Copies that have failed a verification are repaired.",
 			Needs: slices.Concat(method.On("/storage/{storage}", "Datastore.Allocate"), method.On("/storage/{from}", "Datastore.Allocate")),
 			Keys: schema.Keys{
 				keyFrom:   id().Must().Help("The source storage, of type datastore, pbs or s3."),
@@ -87,20 +91,46 @@ func (d domain) runPull(ctx context.Context, r task.Request, log *task.Log) erro
 		return err
 	}
 	o.From = namespace
-	if source, _, err := d.Find(r.Params[keyFrom]); err == nil && !source.Shared() {
-		o.HasOtherSource = d.hasGuestLeft
-	}
 	to, namespace, err := d.depot(ctx, r.Params["storage"], r.User)
 	if err != nil {
 		return err
 	}
 	o.To = namespace
-	count, err := pull.Run(ctx, from, to, o)
+	count, err := d.copyBackups(ctx, r.Params[keyFrom], target.ID, from, to, o)
 	log.Printf("%d backups of %s copied, %s fetched", count.Snapshots, render.Bytes(float64(count.Bytes), 2), render.Bytes(float64(count.Fetched), 2))
 	if count.Repaired > 0 {
 		log.Printf("%d damaged copies repaired", count.Repaired)
 	}
 	return err
+}
+
+// pullFormat is the number of the format of a pullRecord.
+const pullFormat = 1
+
+// A pullRecord has how far the pulls between two storages have come on this node; see pull.Options.
+type pullRecord struct {
+	Reached map[string]time.Time `json:"reached"`
+}
+
+// copyBackups is pull.Run for two storages. If each node has a source of its own, the target's newest backup
+// of a guest that has migrated says nothing of what this node has copied, so that is recorded.
+func (d domain) copyBackups(ctx context.Context, sourceID, targetID string, from, to datastore.Store, o pull.Options) (pull.Count, error) {
+	source, _, err := d.Find(sourceID)
+	if err != nil {
+		return pull.Count{}, err
+	}
+	if source.Shared() || d.Pulls == "" {
+		return pull.Run(ctx, from, to, o)
+	}
+	path := filepath.Join(d.Pulls, sourceID, targetID+".json")
+	record, _, err := statefile.LoadOrZero[pullRecord](path, pullFormat)
+	if err != nil {
+		return pull.Count{}, err
+	}
+	o.HasOtherSource, o.Reached = d.hasGuestLeft, map[string]time.Time{}
+	maps.Copy(o.Reached, record.Reached)
+	count, err := pull.Run(ctx, from, to, o)
+	return count, errors.Join(err, statefile.Save(path, pullFormat, pullRecord{o.Reached}))
 }
 
 // hasGuestLeft reports whether the guest of a backup is no longer on this node.

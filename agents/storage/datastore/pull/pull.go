@@ -34,6 +34,12 @@ type Options struct {
 	// HasOtherSource reports whether the target is expected to get later snapshots of a group from elsewhere.
 	HasOtherSource func(datastore.Snapshot) bool
 
+	// Reached is for a target that gets snapshots of the same groups from other sources too. It has the time of
+	// the newest snapshot that was copied from this source, by group, and Run updates it. What is newer than
+	// that is copied even if the target has a later one, unless that is a backup server.
+	// It may be empty, and is nil for the only source.
+	Reached map[string]time.Time
+
 	Older bool  // also copy what is older than the target's newest snapshot of its group
 	Limit int64 // bytes per second that are fetched on average; 0 for no limit
 
@@ -55,11 +61,12 @@ type Count struct {
 // refused: that would be for ever. Before that, Run repairs the copies that are known to be damaged.
 func Run(ctx context.Context, from, to datastore.Store, o Options) (total Count, err error) {
 	begin := to.Begin
-	if o.Older {
-		backfiller, ok := to.(datastore.Backfiller)
-		if !ok {
-			return total, errors.New("older: a backup server takes only backups that are newer than its own")
-		}
+	backfiller, takesOlder := to.(datastore.Backfiller)
+	if o.Older && !takesOlder {
+		return total, errors.New("older: a backup server takes only backups that are newer than its own")
+	}
+	fillsGaps := o.Reached != nil && takesOlder
+	if o.Older || fillsGaps {
 		begin = backfiller.BeginOlder
 	}
 	there, err := from.Snapshots(ctx, o.From, "")
@@ -81,7 +88,11 @@ func Run(ctx context.Context, from, to datastore.Store, o Options) (total Count,
 	slices.SortFunc(there, func(a, b datastore.Info) int {
 		return cmp.Or(cmp.Compare(a.Type, b.Type), cmp.Compare(a.ID, b.ID), a.Time.Compare(b.Time))
 	})
-	o.warnOfBlockedGroups(there, isCopied, last)
+	if fillsGaps {
+		o.lowerToReached(there, isCopied, last)
+	} else {
+		o.warnOfBlockedGroups(there, isCopied, last)
+	}
 	failed := map[string]bool{}
 	for _, i := range there {
 		group := i.Type + "/" + i.ID
@@ -100,11 +111,34 @@ func Run(ctx context.Context, from, to datastore.Store, o Options) (total Count,
 			continue
 		}
 		o.Say("%s: %d bytes, of which %d were fetched", i, c.count.Bytes, c.count.Fetched)
+		o.noteReached(i.Snapshot)
 		total.Snapshots++
 		total.Bytes += c.count.Bytes
 		total.Fetched += c.count.Fetched
 	}
 	return total, err
+}
+
+// noteReached notes that the target has a snapshot of this source.
+func (o Options) noteReached(s datastore.Snapshot) {
+	if group := s.Type + "/" + s.ID; o.Reached != nil && s.Time.After(o.Reached[group]) {
+		o.Reached[group] = s.Time
+	}
+}
+
+// lowerToReached replaces the time of the target's newest snapshot of each group, in last, by that of the
+// newest copy from this source. Reached remembers that one, so that what the target has pruned does not return.
+func (o Options) lowerToReached(originals []datastore.Info, isCopied map[string]bool, last map[string]time.Time) {
+	for _, i := range originals {
+		if isCopied[i.String()] {
+			o.noteReached(i.Snapshot)
+		}
+	}
+	for group, newest := range last {
+		if o.Reached[group].Before(newest) {
+			last[group] = o.Reached[group]
+		}
+	}
 }
 
 // warningLife ends the warnings of a snapshot whose group has another source. A weekly job still gives one.

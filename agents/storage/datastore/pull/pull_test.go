@@ -282,6 +282,30 @@ func TestAPullWarnsOfARecentBackupThatAMigrationHasLeftBehind(t *testing.T) {
 	}
 }
 
+func TestTheLastBackupsOfAGuestsFormerNodeAreCopiedOnce(t *testing.T) {
+	former, present, target := newStore(t), newStore(t), newStore(t)
+	reached := map[local.Store]map[string]time.Time{former: {}, present: {}}
+	expect := func(from local.Store, want int) {
+		t.Helper()
+		if got, err := pull.Run(t.Context(), from, target, pull.Options{Say: t.Logf, Reached: reached[from]}); err != nil || got.Snapshots != want {
+			t.Fatalf("got %d copies and %v, want %d", got.Snapshots, err, want)
+		}
+	}
+	first := keep(t, former, "100", 1, []byte("copied at once"))
+	expect(former, 1)
+	last := keep(t, former, "100", 2, []byte("before the migration"))
+	keep(t, present, "100", 3, []byte("after the migration"))
+	expect(present, 1)
+	expect(former, 1)
+	if sound, err := target.Proof(t.Logf).Snapshot(t.Context(), last, "UPID:x"); !sound {
+		t.Fatalf("the former node's last backup has no intact copy: %v", err)
+	}
+	if err := errors.Join(target.Forget(t.Context(), first), target.Forget(t.Context(), last)); err != nil {
+		t.Fatal(err)
+	}
+	expect(former, 0) // what was pruned does not return
+}
+
 func TestOlderBackupsAreCopiedOnRequest(t *testing.T) {
 	from, to := newStore(t), newStore(t)
 	old := keep(t, from, "100", 1, []byte("old"))
