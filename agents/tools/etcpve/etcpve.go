@@ -39,7 +39,7 @@ func New(tree string, methods []method.Method) *cli.Tool {
 		return !strings.HasPrefix(m.Tool, "etcpve ") && m.At != failurePlan && m.At != filesPlan
 	})
 	for i := range methods {
-		if !strings.HasPrefix(methods[i].At, "POST /etcpve/transactions/") {
+		if !strings.HasPrefix(methods[i].At, "POST /etcpve/transactions/") && methods[i].Tool != "etcpve inherited" {
 			methods[i].Columns = "-" // so that the functions below print JSON too, and set the exit code
 		}
 	}
