@@ -55,7 +55,7 @@ func (b Backups) Jobs() jobs.Kind {
 func CronJobs(text string) (all []jobs.Job, problems []error) {
 	lines, problems := backupcron.Parse(text)
 	for _, line := range lines {
-		all = append(all, jobs.Job{Type: Task, ID: line.ID, Values: line.Values})
+		all = append(all, jobs.Job{Type: Task, ID: line.ID, Values: line.Values, IsInOtherFile: true})
 	}
 	return all, problems
 }
@@ -67,7 +67,7 @@ const cronLink = "/etc/cron.d/vzdump"
 func (b Backups) runByCron(j jobs.Job) bool {
 	target, _ := os.Readlink(cronLink)
 	_, err := exec.LookPath("cron")
-	return backupcron.IsID(j.ID) && target == filepath.Join(b.Tree, backupcron.File) && err == nil
+	return j.IsInOtherFile && target == filepath.Join(b.Tree, backupcron.File) && err == nil
 }
 
 // jobRequest returns this node's part of a job, nil if it has none. A job whose guests cannot be

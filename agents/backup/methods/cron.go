@@ -8,6 +8,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"etcpve/agents/backup"
 	"etcpve/agents/backup/jobs"
@@ -29,6 +30,12 @@ func (d domain) cronJobs() ([]cron.Job, error) {
 	}
 	all, _ := backup.CronJobs(string(text)) // its status names the lines that are no jobs
 	return all, err
+}
+
+// isCronJob reports whether vzdump.cron has a job. Proxmox VE keeps the ID of one that it moves to jobs.cfg.
+func (d domain) isCronJob(id string) bool {
+	all, _ := d.cronJobs() // the job is then reported as missing
+	return slices.ContainsFunc(all, func(j cron.Job) bool { return j.ID == id })
 }
 
 // withCronJobs returns the collection of jobs.cfg with the jobs of vzdump.cron at its end, for reading.
@@ -73,7 +80,7 @@ func (d domain) withEffectiveRetention(ctx context.Context, c *method.Call, read
 
 func (d domain) remove(ctx context.Context, c *method.Call) error {
 	id := c.Values["id"]
-	if !backupcron.IsID(id) {
+	if !d.isCronJob(id) {
 		return d.collection().Remove(ctx, c)
 	}
 	return draft.Edit(ctx, filepath.Join(d.Tree, backupcron.File), 0o640, func(text string) (string, error) {

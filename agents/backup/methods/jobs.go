@@ -18,7 +18,6 @@ import (
 	"etcpve/agents/kit/inventory"
 	cron "etcpve/agents/kit/jobs"
 	"etcpve/agents/kit/method"
-	"etcpve/cfs/format/backupcron"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/lazyregexp"
@@ -135,7 +134,7 @@ func (d domain) change(ctx context.Context, c *method.Call) error {
 		replaced = []string{"vmid", "all", "exclude"}
 	}
 	c.Values["delete"] = strings.Join(append(schema.SplitList(c.Values["delete"]), replaced...), ",")
-	if backupcron.IsID(c.Values["id"]) {
+	if d.isCronJob(c.Values["id"]) {
 		return d.convertCronJob(ctx, c)
 	}
 	encodeComment(c)

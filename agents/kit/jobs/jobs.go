@@ -37,6 +37,9 @@ type Job struct {
 	Type, ID string
 	Values   map[string][]string
 
+	// IsInOtherFile says that the job comes from Kind.OtherFile. Its ID does not tell.
+	IsInOtherFile bool
+
 	// Blocked are the nodes on which the job cannot run, by Kind.Problems. It is set for Kind.Remarks.
 	Blocked []string
 

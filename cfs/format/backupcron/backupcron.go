@@ -37,9 +37,6 @@ var (
 	quotedText   = lazyregexp.New(`'[^']*'|\\.|"[^"$` + "`" + `]*"`)
 )
 
-// IsID reports whether a job ID belongs to File: no ID in jobs.cfg has a colon.
-func IsID(id string) bool { return strings.Contains(id, ":") }
-
 // Parse returns the jobs of File, and an error for each line that is no such job.
 func Parse(text string) (all []Job, problems []error) {
 	digest := sha1.Sum([]byte(text))
