@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/holder"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/rehearsal"
@@ -33,6 +34,7 @@ func Rehearsal(storages storage.Catalog) rehearsal.Start {
 			return nil, err
 		}
 		d.Standing, d.Request = holder.Standing{}, power.Request{Power: power.Running}
+		d.SkipLock = d.Config["lock"] == guestkit.LockMounted // the start command undoes "pct mount"
 		d = a.Forecast(d)
 		_, decision := plan(d, State{})
 		refusals := map[string]error{}

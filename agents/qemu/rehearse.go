@@ -150,12 +150,11 @@ func (r *Rehearsal) checkOffered(ctx context.Context, command cmdline.Command, v
 	}
 	models, e1 := r.offered(ctx, command.Binary, "-cpu")
 	drivers, e2 := r.offered(ctx, command.Binary, "-device")
-	backends, e3 := r.offered(ctx, command.Binary, "-chardev")
-	if err := errors.Join(e1, e2, e3); err != nil {
+	if err := errors.Join(e1, e2); err != nil {
 		return err
 	}
 	var missing []error
-	if slices.Contains(command.Args, "-spice") && !slices.Contains(backends, "spicevmc") {
+	if slices.Contains(command.Args, "-spice") && r.lacksSPICE(ctx, command.Binary) {
 		missing = append(missing, fmt.Errorf("vga: QEMU %s lacks the module for SPICE; install qemu-system-modules-spice, or choose another display", version))
 	}
 	if !slices.Contains(models, cpu) && cpu != "host" { // which is listed only for the node's architecture
@@ -168,6 +167,14 @@ func (r *Rehearsal) checkOffered(ctx context.Context, command cmdline.Command, v
 		}
 	}
 	return errors.Join(missing...)
+}
+
+// lacksSPICE asks a QEMU for the options of SPICE, which a module provides. QEMU 7.2 exits with 1
+// even after listing them, so only a complaint counts.
+func (r *Rehearsal) lacksSPICE(ctx context.Context, binary string) bool {
+	_, err := r.offered(ctx, binary, "-spice")
+	exit, hasFailed := errors.AsType[*host.ExitError](err)
+	return hasFailed && strings.Contains(exit.Stderr, "spice")
 }
 
 // offered returns the words of the list that a QEMU prints for "OPTION help".

@@ -121,6 +121,7 @@ func TestCheckAgreesWithQEMU(t *testing.T) {
 		"cpu: custom-own\n":                            "-cpu EPYC-Turin",
 		"args: -cpu Haswell\ncpu: DiamondRapids\n":     "-cpu DiamondRapids -cpu Haswell",
 		"args: -device no-such-card\n":                 "-device no-such-card",
+		"vga: qxl\n":                                   "-device qxl-vga -spice port=0",
 		"args: -device qemu-xhci\n":                    "-device qemu-xhci",
 		"cpu: Haswell\n\n[s1]\ncpu: DiamondRapids\n":   "-cpu DiamondRapids",
 		"cpu: Haswell\n\n[PENDING]\ncpu: EPYC-Turin\n": "-cpu EPYC-Turin",
