@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"etcpve/agents/guest/guestkit"
@@ -78,7 +79,11 @@ func (s *session) importVolume(ctx context.Context, c command) (reply, error) {
 // a ZFS stream, which can set mount points. So that needs a privilege that amounts to root.
 func (s *session) trustedForms(offered []string) ([]string, error) {
 	if !slices.Equal(offered, []string{"zfs"}) {
-		return plain(s.Kind, offered), nil
+		forms := plain(s.Kind, slices.Clone(offered))
+		if len(forms) == 0 {
+			return nil, fmt.Errorf("it comes only as %s, which can name other files; convert it to raw or qcow2 first, as with 'qm disk move --format'", strings.Join(offered, ", "))
+		}
+		return forms, nil
 	}
 	call, err := s.verbs.As(s.caller)
 	if err == nil {
