@@ -58,7 +58,7 @@ func cardsBehindFirewalls(v *view.View) (cards []card, err error) {
 		if !policy.InForce {
 			continue
 		}
-		config, _, err := v.Guest(g)
+		g, config, err := readGuest(v, g)
 		if err != nil {
 			return nil, err
 		}
@@ -75,11 +75,7 @@ func findCardsWithoutFlag(v *view.View) (places []Place, err error) {
 		if c.Options["firewall"] != "" {
 			continue
 		}
-		tool := "qm"
-		if c.Kind == layout.LXC {
-			tool = "pct"
-		}
-		remedy := fmt.Sprintf("%s set %d --%s %s", tool, c.owner.VMID, c.Key, shellwords.Quote(c.String()+",firewall=1"))
+		remedy := fmt.Sprintf("%s set %d --%s %s", toolOf(c.owner), c.owner.VMID, c.Key, shellwords.Quote(c.String()+",firewall=1"))
 		places = append(places, Place{Object: c.name(), File: c.owner.Path(), Remedy: remedy})
 	}
 	return places, err

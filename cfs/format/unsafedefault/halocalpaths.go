@@ -2,9 +2,7 @@ package unsafedefault
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 
 	"etcpve/cfs/format/holding"
@@ -25,22 +23,15 @@ func findHALocalPaths(v *view.View) (places []Place, err error) {
 		return nil, err
 	}
 	for _, g := range guests {
-		c, _, err := v.Guest(g)
-		if errors.Is(err, fs.ErrNotExist) { // it has just moved
-			continue
-		}
-		if c == nil { // with a missing profile, the guest's own lines are still known
+		g, c, err := readGuest(v, g)
+		if err != nil {
 			return nil, err
-		}
-		tool := "qm"
-		if g.Kind == layout.LXC {
-			tool = "pct"
 		}
 		for _, volume := range holding.LocalPaths(g.Kind, c.Main) {
 			volume.Options["shared"] = "1"
 			places = append(places, Place{Object: inherited.OfGuest(g.VMID, volume.Key), File: g.Path(),
 				Remedy: fmt.Sprintf("%s set %d --%s '%s' (if all nodes have the same data there), or else: etcpve settle %s %s",
-					tool, g.VMID, volume.Key, volume, inherited.HALocalPath, inherited.OfGuest(g.VMID, volume.Key))})
+					toolOf(g), g.VMID, volume.Key, volume, inherited.HALocalPath, inherited.OfGuest(g.VMID, volume.Key))})
 		}
 	}
 	return places, nil

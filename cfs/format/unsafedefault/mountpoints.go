@@ -1,9 +1,7 @@
 package unsafedefault
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 
 	"etcpve/cfs/format/guest"
@@ -26,10 +24,7 @@ func findVolumesWithoutBackup(v *view.View) (places []Place, err error) {
 		return nil, err
 	}
 	for _, g := range slices.DeleteFunc(guests, func(g layout.Guest) bool { return g.Kind != layout.LXC }) {
-		c, _, err := v.Guest(g)
-		if errors.Is(err, fs.ErrNotExist) { // it has just moved or gone
-			continue
-		}
+		g, c, err := readGuest(v, g)
 		if err != nil {
 			return nil, err
 		}
