@@ -15,6 +15,7 @@ import (
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/inherited"
 	"etcpve/cfs/format/kept"
+	"etcpve/cfs/format/realmtls"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/view"
@@ -105,7 +106,7 @@ func ReadRealms(tree string) ([]RealmConfig, error) {
 
 // ReadInherited sets IsInherited.
 func (r *RealmConfig) ReadInherited(tree string) error {
-	if definitions.MissingTLSOptions(r.Type, r.Values) == "" {
+	if realmtls.MissingOptions(r.Type, r.Values) == "" {
 		return nil
 	}
 	list, err := view.Dir(tree).Inherited()

@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/format/realmtls"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/tasks"
 )
@@ -67,7 +68,7 @@ func (d domain) connected(do func(context.Context, string, accounts.Settings) er
 // cannot be reached may be set up later.
 func (d domain) addRealm(ctx context.Context, c *method.Call) (any, error) {
 	s := settings(c, "realm", "check-connection")
-	reliesOnDefaults := definitions.MissingTLSOptions(s["type"], s) != ""
+	reliesOnDefaults := realmtls.MissingOptions(s["type"], s) != ""
 	_, existing, _ := d.Realms.Named(d.Tree, c.Values["realm"]) // AddRealm reports that
 	if reliesOnDefaults && existing.ID == "" && !c.Bool("check-connection") {
 		if err := d.tryRealm(ctx, c.Values["realm"], s); errors.Is(err, access.ErrTLS) {

@@ -6,6 +6,7 @@ import (
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/inherited"
 	"etcpve/cfs/format/kept"
+	"etcpve/cfs/format/realmtls"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
 )
@@ -26,7 +27,7 @@ func findUnverifiedRealms(v *view.View) (places []Place, err error) {
 		for key, parts := range s.Values {
 			values[key] = strings.Join(parts, "")
 		}
-		if options := definitions.MissingTLSOptions(s.Type, values); options != "" {
+		if options := realmtls.MissingOptions(s.Type, values); options != "" {
 			remedy := "pveum realm modify " + s.ID + " " + options + " --check-connection 1"
 			places = append(places, Place{Object: s.ID, File: kept.RealmFile, Remedy: remedy})
 		}

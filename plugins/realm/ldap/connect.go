@@ -17,7 +17,7 @@ import (
 
 	"etcpve/agents/access"
 	"etcpve/agents/kit/systemca"
-	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/format/realmtls"
 )
 
 // patience is how long a realm's servers may take to let somebody in, all together, and then
@@ -58,7 +58,7 @@ func (r Realm) connect(ctx context.Context) (*connection, error) {
 			break
 		}
 	}
-	if errors.Is(failed, access.ErrTLS) && definitions.MissingTLSOptions(r.Type, r.Values) != "" && !r.IsInherited {
+	if errors.Is(failed, access.ErrTLS) && realmtls.MissingOptions(r.Type, r.Values) != "" && !r.IsInherited {
 		return nil, fmt.Errorf("%w; %s", failed, waysWithoutTLS)
 	}
 	return nil, failed
@@ -68,7 +68,7 @@ const waysWithoutTLS = "by default a realm uses TLS and verifies its server. Eit
 	"or --mode ldaps for a server without StartTLS, or give up the protection: --verify 0 accepts any certificate, and --mode ldap sends passwords unencrypted"
 
 func (r Realm) mode() string {
-	mode, isStated := definitions.LDAPMode(r.Values)
+	mode, isStated := realmtls.Mode(r.Values)
 	if !isStated && r.IsInherited {
 		return "ldap"
 	}

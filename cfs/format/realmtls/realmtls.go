@@ -1,9 +1,10 @@
-package definitions
+// Package realmtls derives the use of TLS from the settings of an LDAP or Active Directory realm.
+package realmtls
 
 import "strings"
 
-// LDAPMode returns the protocol of an LDAP or Active Directory realm, and whether its settings state it.
-func LDAPMode(values map[string]string) (mode string, isStated bool) {
+// Mode returns the protocol of an LDAP or Active Directory realm, and whether its settings state it.
+func Mode(values map[string]string) (mode string, isStated bool) {
 	switch {
 	case values["mode"] != "":
 		return values["mode"], true
@@ -15,13 +16,13 @@ func LDAPMode(values map[string]string) (mode string, isStated bool) {
 	return "ldap+starttls", false
 }
 
-// MissingTLSOptions returns the options of pveum that state the defaults for TLS on which a realm relies, or "".
-func MissingTLSOptions(realmType string, values map[string]string) string {
+// MissingOptions returns the options of pveum that state the defaults for TLS on which a realm relies, or "".
+func MissingOptions(realmType string, values map[string]string) string {
 	if realmType != "ldap" && realmType != "ad" {
 		return ""
 	}
 	var options []string
-	mode, isStated := LDAPMode(values)
+	mode, isStated := Mode(values)
 	if !isStated {
 		options = append(options, "--mode "+mode)
 	}
