@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"etcpve/agents/guest/power"
+	"etcpve/agents/qemu/machine/cmdline"
+	"etcpve/agents/qemu/prepare/cloudinit"
 )
 
 func TestCloudInitDriveIsMadeAtStartAndAnewWhileTheGuestRuns(t *testing.T) {
@@ -42,5 +44,21 @@ func TestCloudInitDriveIsMadeAtStartAndAnewWhileTheGuestRuns(t *testing.T) {
 	}
 	if got := kept(); got != "ciuser: bob, ipconfig0: ip=10.0.0.5/24, name: web, nameserver: 1.1.1.1" {
 		t.Errorf("[special:cloudinit] has %q", got)
+	}
+}
+
+func TestADriveOfTheLastReleaseKeepsItsInstanceID(t *testing.T) {
+	n := newNode(t)
+	image := n.image("vm-100-cloudinit.raw")
+	n.conf(append(small, "ide2: "+image+",media=cdrom", "name: web", "ciuser: 1st", "nameserver: 192.0.2.1", "searchdomain: example.org")...)
+	d, err := cloudinit.Make(100, cmdline.Config{"name": "web", "ciuser": "1st", "nameserver": "192.0.2.1", "searchdomain": "example.org"},
+		cloudinit.Node{DriveHas: func(string) bool { return true }})
+	n.must(err)
+	n.must(writeRaw(filepath.Join(n.images, "images/100/vm-100-cloudinit.raw"), d.Meta))
+	n.power(power.Paused)
+	n.begin()
+	n.awaitStatus("guest", "paused")
+	if got := n.content("vm-100-cloudinit.raw"); !strings.Contains(got, "user: \"1st\"\n") || !strings.Contains(got, string(d.Meta)) {
+		t.Errorf("the new drive lacks the user or %q", d.Meta)
 	}
 }

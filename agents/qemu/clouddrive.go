@@ -30,13 +30,40 @@ type cloudDrive struct {
 
 // data returns what the drive of a configuration has to hold.
 func (d cloudDrive) data(ctx context.Context, c cmdline.Config) (cloudinit.Data, error) {
-	return cloudinit.Make(d.VMID, c, cloudinit.ThisNode(func(id string) ([]byte, error) {
+	node := cloudinit.ThisNode(func(id string) ([]byte, error) {
 		v, err := d.Volumes.Resolve(ctx, id)
 		if err != nil {
 			return nil, err
 		}
 		return os.ReadFile(v.Path)
-	}))
+	})
+	node.DriveHas = func(id string) bool {
+		image, _ := d.read(ctx, c) // writing a drive that cannot be read fails too
+		return bytes.Contains(image, []byte(id))
+	}
+	return cloudinit.Make(d.VMID, c, node)
+}
+
+// read returns what the cloud-init drive holds now. QEMU may have it open.
+func (d cloudDrive) read(ctx context.Context, c cmdline.Config) ([]byte, error) {
+	o, err := c.Options(cloudinit.Drive(c), "file")
+	if err != nil {
+		return nil, err
+	}
+	v, err := resolveDrives(ctx, d.Volumes.Resolve, c, o["file"])
+	if err != nil {
+		return nil, err
+	}
+	name := cmdline.RunFile(d.RunDir, d.VMID, "cloudinit")
+	if err := os.WriteFile(name, nil, 0o600); err != nil {
+		return nil, err
+	}
+	defer os.Remove(name)
+	argv := []string{"qemu-img", "dd", "-U", "-f", v.Format, "-O", "raw", "bs=1M", "count=4", "if=" + v.Filename(), "of=" + name}
+	if _, err := (host.System{}).Run(ctx, host.Command{Argv: argv, Confine: v.Files().With(confine.Files{Write: []string{name}})}); err != nil {
+		return nil, err
+	}
+	return os.ReadFile(name)
 }
 
 // fill makes the cloud-init drive of a VM anew, if it has one. QEMU

@@ -2,13 +2,12 @@
 // its name, user, keys and addresses.
 //
 // It owns the forms nocloud, configdrive2 and opennebula, and which keys of the
-// configuration they are made of. The first two are Proxmox VE's to the byte: a
-// guest that finds other data takes itself for new and makes new host keys. It
-// writes no file: see package iso.
+// configuration they are made of. The first two have the instance ID that Proxmox VE
+// gives them, because a guest that finds another one takes itself for new and makes
+// new host keys. It writes no file: see package iso.
 package cloudinit
 
 import (
-	"crypto/sha1"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -26,6 +25,8 @@ type Node struct {
 	Nameservers []string
 	Search      string
 	Snippet     func(volume string) ([]byte, error) // content of a file that cicustom names
+	// DriveHas reports whether the guest's drive has an instance ID now. It may be nil.
+	DriveHas func(id string) bool
 }
 
 // Data is what the drive holds.
@@ -80,9 +81,9 @@ func Make(vmid uint32, c config.Config, n Node) (Data, error) {
 	var d Data
 	switch kind {
 	case "nocloud":
-		d = Data{User: g.userData(), Network: g.networkConfig()}
+		d = Data{User: g.userData(scalar), Network: g.networkConfig()}
 	case "configdrive2":
-		d = Data{User: g.userData(), Network: g.interfaces(c.Windows() > 0)}
+		d = Data{User: g.userData(scalar), Network: g.interfaces(c.Windows() > 0)}
 	case "opennebula":
 		d = g.context()
 	default:
@@ -91,12 +92,12 @@ func Make(vmid uint32, c config.Config, n Node) (Data, error) {
 	if err := custom(&d, c, n); err != nil {
 		return d, err
 	}
-	switch id := instance(d.User, d.Network); { // of the snippets too, or cloud-init would ignore their edits
+	switch {
 	case d.Meta != nil:
 	case kind == "nocloud":
-		d.Meta = fmt.Appendf(nil, "instance-id: %s\n", id)
+		d.Meta = fmt.Appendf(nil, "instance-id: %s\n", g.instanceID(c, d, n))
 	case kind == "configdrive2":
-		d.Meta, err = g.configDriveMeta(id, c.Windows() > 0)
+		d.Meta, err = g.configDriveMeta(g.instanceID(c, d, n), c.Windows() > 0)
 	}
 	d.files(kind)
 	return d, err
@@ -193,8 +194,8 @@ func (g guestData) fqdn() string {
 	return g.host + "." + g.domain
 }
 
-// userData is the part that both forms share.
-func (g guestData) userData() []byte {
+// userData is the part that both forms share. Quote writes a value of the user.
+func (g guestData) userData(quote func(string) string) []byte {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	line("#cloud-config")
@@ -202,18 +203,18 @@ func (g guestData) userData() []byte {
 	line("manage_etc_hosts: true")
 	line("fqdn: %s", g.fqdn())
 	if g.user != "" {
-		line("user: %s", scalar(g.user))
+		line("user: %s", quote(g.user))
 	}
 	if g.user == "root" {
 		line("disable_root: False")
 	}
 	if g.password != "" {
-		line("password: %s", scalar(g.password))
+		line("password: %s", quote(g.password))
 	}
 	if len(g.keys) > 0 {
 		line("ssh_authorized_keys:")
 		for _, key := range g.keys {
-			line("  - %s", scalar(key))
+			line("  - %s", quote(key))
 		}
 	}
 	line("chpasswd:")
@@ -232,7 +233,7 @@ func (g guestData) userData() []byte {
 var plainForm = lazyregexp.New(`^[A-Za-z$/][^:#\x00-\x1f\x7f]*$`)
 
 // scalar writes a string for YAML, as it is where it can be, else like JSON. A YAML library would quote
-// differently, and other bytes make a new instance, for which cloud-init replaces the guest's host keys.
+// differently, and instanceID has to recognize the bytes that the last release wrote.
 func scalar(s string) string {
 	words := []string{"true", "false", "yes", "no", "on", "off", "y", "n", "null"}
 	if plainForm.MatchString(s) && !strings.HasSuffix(s, " ") && !slices.Contains(words, strings.ToLower(s)) {
@@ -243,11 +244,6 @@ func scalar(s string) string {
 		panic(err) // there is no string it cannot write
 	}
 	return string(out)
-}
-
-// instance names this data: cloud-init does its work again when the name changes.
-func instance(parts ...[]byte) string {
-	return fmt.Sprintf("%x", sha1.Sum(slices.Concat(parts...)))
 }
 
 // configDriveMeta is the meta data of the form that Windows reads too. For Windows it has the password.
