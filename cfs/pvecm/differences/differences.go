@@ -112,6 +112,8 @@ func ofFile(path, content string) []text.Error {
 		return []text.Error{{File: path, Message: fileNotes[path]}}
 	case path == corosync.File:
 		return ofCluster(content)
+	case path == "sdn/zones.cfg":
+		return ofZones(path, content)
 	case path == "storage.cfg":
 		return ofStorages(path, content)
 	}
@@ -134,6 +136,15 @@ func ofStorages(path, content string) (all []text.Error) {
 	for _, s := range section.ParseDocument(content, "").Sections {
 		if s.Type == "esxi" {
 			all = append(all, text.Error{File: path, Line: s.Line, Key: s.ID, Message: "a storage of the type esxi cannot be used; copy the disks to a node, and import them with 'qm import'"})
+		}
+	}
+	return all
+}
+
+func ofZones(path, content string) (all []text.Error) {
+	for _, s := range section.ParseDocument(content, "").Sections {
+		if s.IsTrue("dedicated-vrf") {
+			all = append(all, text.Error{File: path, Line: s.Line, Key: s.ID, Message: "the zone gets no VRF of its own, so its guests can reach those of other zones through the node; separate them with FORWARD rules in cluster.fw first"})
 		}
 	}
 	return all
