@@ -110,7 +110,7 @@ nodes/n1/qemu-server/101.conf: conflict: somebody else has changed this file mea
 		same "$(last)" $((index + 1)); test ! -e power/100; grep -q vm-100-disk-0 .trash/100/*.conf
 		mkdir .tx/a; echo 'name: other' > .tx/a/nodes/n2/qemu-server/100.conf; echo 'user:bob@pve:1:0::::::' >> .tx/a/user.cfg; commit a
 		same "$(last)" $((index + 2)); test ! -e firewall/100.fw; grep -q bob user.cfg; refused '' grep /vms/100 user.cfg
-		grep -qx '{"format":2,"identity":{"guest":"[A-Z2-7]*"},"pci-layout":"proxmox","serial":[0-9]*}' priv/inventory/100
+		grep -qx '{"created":[0-9]*,"format":2,"identity":{"guest":"[A-Z2-7]*"},"pci-layout":"proxmox","serial":[0-9]*}' priv/inventory/100
 		mkdir .tx/a; sed -i /alice/d .tx/a/user.cfg; echo 'bob:$5$salt$other:' >> .tx/a/priv/shadow.cfg; commit a
 		same "$(last)" $((index + 3)); same "$(cut -d: -f1 priv/shadow.cfg)" bob
 		echo stopped > power/101; mkdir .tx/a; cp qemu-server/101.conf .tx/a/nodes/n2/qemu-server/; rm .tx/a/qemu-server/101.conf; commit a

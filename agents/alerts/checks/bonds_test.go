@@ -9,6 +9,7 @@ import (
 
 	"etcpve/fixtures/await"
 	"etcpve/fixtures/debiankernel"
+	"etcpve/fixtures/system"
 )
 
 // bondProblems returns a function that lists the texts of the problems on a node with an interfaces file.
@@ -47,6 +48,7 @@ func TestABondOfOpenVSwitchIsCheckedByItsFile(t *testing.T) {
 
 // TestTheLossOfABondMemberIsAProblem needs the bonding driver. The bond bond1 has a partner that speaks LACP.
 func TestTheLossOfABondMemberIsAProblem(t *testing.T) {
+	system.Test(t)
 	if !debiankernel.Enter(t) {
 		return
 	}

@@ -11,16 +11,17 @@ import (
 	fw "etcpve/cfs/format/firewall"
 )
 
-// A TFTP server answers from another port, so its answer passes the node's firewall only by the helper.
-// Kernels that are made for containers lack the helper sip.
-func TestAHelperWorksBesideThoseThatTheKernelLacks(t *testing.T) {
+// A TFTP server answers from another port, so its answer leaves the node only by the helper.
+// The test asks for all helpers, of which small kernels lack some.
+func TestAHelperLetsRelatedPacketsPass(t *testing.T) {
 	if !firewalltest.InNamespace(t) {
 		return
 	}
-	at, driver := buildVNet(t), &Driver{Runner: host.System{}}
+	buildVNet(t)
+	driver := &Driver{Runner: host.System{}}
 	in := firewall.Input{
-		Cluster: fw.Parse(fw.Cluster, "cluster.fw", "[OPTIONS]\nenable: 1\n"),
-		Host:    fw.Parse(fw.Host, "host.fw", "[OPTIONS]\nnf_conntrack_helpers: sip,tftp\n"),
+		Cluster: fw.Parse(fw.Cluster, "cluster.fw", "[OPTIONS]\nenable: 1\npolicy_out: DROP\n"),
+		Host:    fw.Parse(fw.Host, "host.fw", "[OPTIONS]\nnf_conntrack_helpers: amanda,ftp,irc,netbios-ns,pptp,sane,sip,snmp,tftp\n[RULES]\nIN ACCEPT -p udp -dport 69\n"),
 	}
 	for _, h := range in.Helpers() {
 		if driver.LacksHelper(t.Context(), h) {
@@ -39,8 +40,8 @@ func TestAHelperWorksBesideThoseThatTheKernelLacks(t *testing.T) {
 		_ = c.SetDeadline(time.Now().Add(morePatience))
 		return c
 	}
-	client, server, transfer, buffer := listen("host", 0), listen("outside", 69), listen("outside", 0), make([]byte, 100)
-	if _, err := client.WriteToUDP([]byte("\x00\x01file\x00octet\x00"), &net.UDPAddr{IP: at["outside"].AsSlice(), Port: 69}); err != nil {
+	client, server, transfer, buffer := listen("outside", 0), listen("host", 69), listen("host", 0), make([]byte, 100)
+	if _, err := client.WriteToUDP([]byte("\x00\x01file\x00octet\x00"), &net.UDPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 69}); err != nil {
 		t.Fatal(err)
 	}
 	_, asker, err := server.ReadFromUDP(buffer)

@@ -21,6 +21,7 @@ import (
 	"etcpve/cfs/format/inherited"
 	"etcpve/cfs/format/view"
 	"etcpve/fixtures/debiankernel"
+	"etcpve/fixtures/system"
 )
 
 // loadTree brings the rules that the agent of n1 finds in some files into the kernel.
@@ -265,6 +266,7 @@ address add 10.0.10.1/24 dev vmbr0.10`
 
 // TestVLANsOfTheNodeGoOnWhileTagsAreFiltered needs VLAN interfaces and a VLAN-aware bridge.
 func TestVLANsOfTheNodeGoOnWhileTagsAreFiltered(t *testing.T) {
+	system.Test(t)
 	if !debiankernel.Enter(t) {
 		return
 	}
