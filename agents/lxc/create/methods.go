@@ -36,6 +36,9 @@ func placeVolumes(values schema.Values) {
 			values[key] = id + ":" + value
 		}
 	}
+	if isRestore := schema.IsTrue(values["restore"], false) || values["archive"] != ""; values["rootfs"] != "" && !isRestore {
+		delete(values, "storage") // nothing needs it any more, and Ansible always sends "local"
+	}
 }
 
 // ask has a container made, if what is wanted can be meant.
