@@ -71,6 +71,7 @@ func TestCheckListsDifferences(t *testing.T) {
 		{"sdn/route-maps.cfg", "not supported"},
 		{"storage.cfg:5", "drbd"},
 		{"storage.cfg:8", "esxi cannot be used"},
+		{"nodes/b/lxc/201.conf: volume-without-backup 201/mp0: ", "pct set 201 --mp0"},
 		{"see etcpve-switch(7)", ""},
 	}
 	if code != exitDifferences || len(lines) != len(want) {
