@@ -20,6 +20,10 @@ func TestWritersTogetherLeaveTheReserve(t *testing.T) {
 	for range 4 {
 		all.Go(func() {
 			f, err := os.CreateTemp(dir, "")
+			if err != nil {
+				t.Error(err)
+				return
+			}
 			defer f.Close()
 			for w := (&Writer{File: f}); err == nil; {
 				_, err = w.Write(make([]byte, piece))
