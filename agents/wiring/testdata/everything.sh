@@ -102,7 +102,7 @@ printf '[RULES]\n\nIN DROP -p tcp -dport 25\n' >nodes/n1/host.fw
 printf 'graphite: graph\n\tserver 127.0.0.1\n\tport 2003\n\tdisable 1\n\ninfluxdb: flux\n\tserver 127.0.0.1\n\tport 8089\n\tdisable 1\n' >status.cfg
 printf 'local: 110-0\n\ttarget n2\n\tschedule 2099-01-01\n\tdisable 1\n' >replication.cfg
 pvesh set /etcpve/replication/remotes/dr --target-endpoint 'host=127.0.0.1,port=1,apitoken=PVEAPIToken=site1@pve!copy=secret'
-pvesh create /etcpve/replication/jobs --vmid 110 --remote dr --schedule 2099-01-01 --disable 1
+pvesh create /etcpve/replication/jobs --vmid 110 --remote dr --unreachable wait --schedule 2099-01-01 --disable 1
 
 for store in near far; do
 	pvesh create /storage --type datastore --storage $store --path /run/etcpve/stores/$store --encryption-key autogen >/dev/null
