@@ -78,7 +78,8 @@ func (v *visitor) restoresFromALivingNode() {
 
 	v.recoversGuests()
 
-	v.does("#/node/n3", "Remove from the cluster", "?until you recover or remove them", "proof=n3", "Remove from the cluster", ".")
+	v.does("#/node/n3", "Remove from the cluster", "?until you recover or remove them", "?log in again", "proof=n3", "Remove from the cluster", "?Your session has ended")
+	v.enter("root@pam")
 	v.prints(1, "grep -c ring0_addr /etc/pve/corosync.conf", `^2\b`)
 	v.clearsUpAfterARemovedNode()
 }
