@@ -79,7 +79,9 @@ func (v *visitor) restoresFromALivingNode() {
 	v.recoversGuests()
 
 	v.does("#/node/n3", "Remove from the cluster", "?until you recover or remove them", "?log in again", "proof=n3", "Remove from the cluster", "?Your session has ended")
-	v.enter("root@pam")
+	v.script(`navigator.locks.request("session", () => fetch("/session", { method: "DELETE" })).then(() => { window.isLoggedOut = true; })`) // scripts cannot replace its cookie
+	v.until(`window.isLoggedOut`)
+	v.enterAsRoot()
 	v.prints(1, "grep -c ring0_addr /etc/pve/corosync.conf", `^2\b`)
 	v.clearsUpAfterARemovedNode()
 }
