@@ -92,14 +92,13 @@ func (v *visitor) startProxy(command, node, extra string) string {
 }
 
 func (v *visitor) worksBehindProxy(name string) {
-	logOut := func() { v.script(`navigator.locks.request("session", () => fetch("/session", { method: "DELETE" }))`) }
 	v.do(browser.Navigate(v.url))
 	v.enter(visitorName)
 	v.script(`window.seen = ""; window.events = new EventSource("/events"); events.onmessage = (e) => { seen += e.data; }; undefined`)
 	v.until("events.readyState === EventSource.OPEN")
 	v.write("datacenter.cfg", "#"+name+"\n")
 	v.until(`seen.includes("datacenter.cfg")`)
-	logOut()
+	v.deleteTicket()
 	v.enterAsRoot()
 	v.refusesOtherOrigins()
 	file := filepath.Join(v.TempDir(), name+".iso")
@@ -110,7 +109,7 @@ func (v *visitor) worksBehindProxy(name string) {
 	}
 	v.do(browser.Navigate(v.url + "?console=shell&xtermjs=1&node=n2"))
 	v.shell("echo $((6*7)) $(hostname)", `42\sn2`)
-	logOut()
+	v.deleteTicket()
 }
 
 // refusesOtherOrigins tries a login, an upload and a console with a valid ticket from another port of

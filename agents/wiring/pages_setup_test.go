@@ -79,8 +79,7 @@ func (v *visitor) restoresFromALivingNode() {
 	v.recoversGuests()
 
 	v.does("#/node/n3", "Remove from the cluster", "?until you recover or remove them", "?log in again", "proof=n3", "Remove from the cluster", "?Your session has ended")
-	v.script(`navigator.locks.request("session", () => fetch("/session", { method: "DELETE" })).then(() => { window.isLoggedOut = true; })`) // scripts cannot replace its cookie
-	v.until(`window.isLoggedOut`)
+	v.deleteTicket()
 	v.enterAsRoot()
 	v.prints(1, "grep -c ring0_addr /etc/pve/corosync.conf", `^2\b`)
 	v.clearsUpAfterARemovedNode()

@@ -338,10 +338,16 @@ func (v *visitor) enterAsRoot() {
 	v.until(`all("[role=treeitem]").length > 1`)
 }
 
+// deleteTicket has the server delete the cookie, which scripts can neither read nor replace.
+func (v *visitor) deleteTicket() {
+	v.Helper()
+	v.script(`navigator.locks.request("session", () => fetch("/session", { method: "DELETE" }))`)
+}
+
 // endSession takes the ticket away behind the page's back, and sends the open form without it.
 func (v *visitor) endSession() {
 	v.Helper()
-	v.script(`navigator.locks.request("session", () => fetch("/session", { method: "DELETE" }))`)
+	v.deleteTicket()
 	v.script(`document.querySelector("dialog:not(.login) form").requestSubmit()`)
 	v.says("Your session has ended")
 }
