@@ -1,26 +1,33 @@
 package remote
 
 import (
+	"context"
 	"fmt"
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/privilege"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/user"
 )
 
 // allowed refuses a configuration that uses more than was made for it, or than the
-// caller may give a guest.
-func (s *session) allowed(c *guest.Config) error {
+// caller may give a guest. Root's tokens may also bring what root has approved.
+func (s *session) allowed(ctx context.Context, c *guest.Config) error {
 	call, err := s.verbs.As(s.caller)
 	if err != nil {
 		return err
+	}
+	if call.Caller.User == user.Root {
+		if c, err = s.withoutAdmitted(ctx, c); err != nil {
+			return err
+		}
 	}
 	err = Admission{
 		Authorizer: privilege.Authorizer{Call: call, Tree: s.Tree, Storages: s.Catalog, Kind: s.Kind, VMID: s.VMID},
 		Local:      s.verbs.Local, Sent: s.made, Bridge: func(name string) error { return s.may(KeyBridges, name) },
 	}.Check(c)
 	if err != nil {
-		return fmt.Errorf("%w; root can move such a guest by a backup, or by its file on shared storage", err)
+		return fmt.Errorf("%w; to let a token of root bring root-only settings, copy the guest's file to /etc/pve/%s on the target", err, admissionPath(s.VMID))
 	}
 	return nil
 }

@@ -198,7 +198,7 @@ func (s *session) configure(ctx context.Context, c command) error {
 		return err
 	}
 	s.pciLayout = pcilayout.Extract(told.Main)
-	if err := s.allowed(told); err != nil {
+	if err := s.allowed(ctx, told); err != nil {
 		return err
 	}
 	if err := job.CheckText(told); err != nil {

@@ -329,6 +329,9 @@ func settle(ctx context.Context, v Verbs, j job.Job) error {
 	if err := j.Patiently(ctx, func() error { return power.Write(j.Tree, j.VMID, power.State(arrived)) }); err != nil {
 		return err
 	}
+	if err := j.Remove(ctx, admissionPath(j.VMID)); err != nil {
+		return err
+	}
 	return j.RemoveLock(ctx, j.VMID, guestkit.LockCreate)
 }
 
