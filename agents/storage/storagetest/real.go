@@ -17,6 +17,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/capacity"
 	"etcpve/agents/storage/space"
+	"etcpve/fixtures/await"
 )
 
 // Real is an empty storage that really keeps data, and has between 30 and 256 MiB of space.
@@ -94,7 +95,32 @@ func (r Real) open(t *testing.T) scene {
 		s.must(err)
 		p.Prepare(t.Context(), config)
 	}
+	s.awaitSpaceAtEnd()
 	return s
+}
+
+// awaitSpaceAtEnd has the next test begin with an empty file system. The kernel frees a deleted
+// file only some milliseconds after the last program has ended that Landlock had confined to it.
+func (s scene) awaitSpaceAtEnd() {
+	config, _, err := s.storages.Find(subject)
+	s.must(err)
+	if config.Path() == "" {
+		return
+	}
+	empty, err := space.OfFiles(config.Path())
+	s.must(err)
+	s.Cleanup(func() {
+		if s.Failed() { // it may have left volumes
+			return
+		}
+		await.Until(s.T, "the space of the deleted volumes", func() error {
+			now, err := space.OfFiles(config.Path())
+			if missing := empty.Free - now.Free; err == nil && missing > 1<<20 {
+				return fmt.Errorf("%d bytes are still in use", missing)
+			}
+			return err
+		})
+	})
 }
 
 func (s scene) must(err error) {
