@@ -14,7 +14,6 @@ import (
 
 	"etcpve/agents/alerts/checks"
 	"etcpve/agents/alerts/problem"
-	"etcpve/agents/alerts/rules"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/notification"
 	"etcpve/agents/kit/reconcile"
@@ -96,7 +95,7 @@ func (a *Agent) check(ctx context.Context, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	config, err := rules.Read(a.view, s.Labels)
+	config, err := readRules(a.view, s.Labels)
 	if err != nil {
 		return err
 	}
@@ -148,7 +147,7 @@ func (a *Agent) wasReportedOffline(s *checks.Snapshot, since time.Time) bool {
 	return a.readPeers(s).hasResolved(func(r problem.Resolution) bool { return r.ID == id && r.Time >= since.Unix() })
 }
 
-func (a *Agent) sendsHeartbeats(s *checks.Snapshot, config rules.Config) bool {
+func (a *Agent) sendsHeartbeats(s *checks.Snapshot, config ruleConfig) bool {
 	if len(config.Heartbeats) == 0 || !s.HasQuorum() {
 		return false
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"etcpve/agents/alerts/rules"
 	"etcpve/agents/kit/reconcile"
 )
 
@@ -30,12 +29,12 @@ func newHeartbeats(ping func(context.Context, string) error, log *slog.Logger) *
 }
 
 // send begins the requests that are due, if this node is the sender.
-func (h *heartbeats) send(ctx context.Context, all []rules.Heartbeat, isSender bool, now time.Time) {
+func (h *heartbeats) send(ctx context.Context, all []heartbeatConfig, isSender bool, now time.Time) {
 	if !isSender {
 		all = nil
 	}
 	h.attempts.Forget(func(id string, _ reconcile.Attempt[string]) bool {
-		return !slices.ContainsFunc(all, func(beat rules.Heartbeat) bool { return beat.ID == id })
+		return !slices.ContainsFunc(all, func(beat heartbeatConfig) bool { return beat.ID == id })
 	})
 	sent := map[string]time.Time{}
 	for _, beat := range all {

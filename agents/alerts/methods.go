@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"etcpve/agents/alerts/problem"
-	"etcpve/agents/alerts/rules"
 	"etcpve/agents/kit/collection"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/definitions"
@@ -25,9 +24,9 @@ func Table(tree string) []method.Method {
 			{At: "GET /etcpve/alerts", Text: "List the API paths for alerts.", Below: "name"},
 		},
 		inheritedMethods(tree),
-		sectionMethods(tree, rules.RuleType, "alert rule", "id condition action severity threshold duration", audit, rules.Defaults()),
-		sectionMethods(tree, rules.SilenceType, "silence", "id until condition comment", audit, nil),
-		sectionMethods(tree, rules.HeartbeatType, "heartbeat", "id url interval", modify, nil), // whoever knows its URL can fake it
+		sectionMethods(tree, ruleType, "alert rule", "id condition action severity threshold duration", audit, ruleDefaults()),
+		sectionMethods(tree, silenceType, "silence", "id until condition comment", audit, nil),
+		sectionMethods(tree, heartbeatType, "heartbeat", "id url interval", modify, nil), // whoever knows its URL can fake it
 	)...)
 }
 

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"etcpve/agents/alerts/problem"
-	"etcpve/agents/alerts/rules"
 	"etcpve/cfs/layout/statefile"
 )
 
@@ -101,7 +100,7 @@ func (t *tracker) save() error {
 }
 
 // observe applies the rules to the results of the checks.
-func (t *tracker) observe(results map[string]result, config rules.Config, now time.Time) {
+func (t *tracker) observe(results map[string]result, config ruleConfig, now time.Time) {
 	present, unknown := map[string]bool{}, map[string]bool{}
 	for check, r := range results {
 		for _, f := range r.findings {
@@ -140,7 +139,7 @@ func (t *tracker) observe(results map[string]result, config rules.Config, now ti
 }
 
 // confirm notes that the condition of a problem holds now.
-func (t *tracker) confirm(check string, f problem.Finding, rule rules.Rule, now time.Time) {
+func (t *tracker) confirm(check string, f problem.Finding, rule alertRule, now time.Time) {
 	p, e := f.Problem, t.entries[f.ID()]
 	if e == nil {
 		e = &tracked{Entry: problem.Entry{Problem: problem.Problem{Since: now.Unix()}, State: problem.Waiting}, listedAt: now}
@@ -157,7 +156,7 @@ func (t *tracker) confirm(check string, f problem.Finding, rule rules.Rule, now 
 
 // updateSilence returns what counts of the silence that a check has given. A silence outlasts its cause by
 // the rule's duration, because the traces of planned work do not all end in the same round.
-func (e *tracked) updateSilence(given string, rule rules.Rule, now time.Time) string {
+func (e *tracked) updateSilence(given string, rule alertRule, now time.Time) string {
 	isOverdue := e.Sender != "" || now.Sub(e.listedAt).Abs() >= shutdownTime
 	switch {
 	case given == problem.Shutdown && isOverdue:

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"etcpve/agents/alerts/problem"
-	"etcpve/agents/alerts/rules"
 	"etcpve/cfs/format/view"
 )
 
@@ -53,7 +52,7 @@ func (s *simulation) see(nodes string, findings ...problem.Finding) {
 // expect lets time pass, and compares the notifications of all nodes.
 func (s *simulation) expect(d time.Duration, want ...string) {
 	s.Helper()
-	config, err := rules.Read(view.New(fstest.MapFS{"alerts.cfg": {Data: []byte(s.config)}}), nil)
+	config, err := readRules(view.New(fstest.MapFS{"alerts.cfg": {Data: []byte(s.config)}}), nil)
 	if err != nil {
 		s.Fatal(err)
 	}

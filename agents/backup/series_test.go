@@ -9,14 +9,14 @@ import (
 	"time"
 
 	"etcpve/agents/backup/trial"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/jobs"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/prune"
 	"etcpve/agents/storage/series"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/tasks"
-	"etcpve/cfs/format/trash"
 	"etcpve/cfs/layout"
 )
 

@@ -15,7 +15,7 @@ import (
 	"etcpve/agents/ceph/state"
 	"etcpve/agents/ceph/storagecfg"
 	"etcpve/cfs/format"
-	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/rules/refs"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/draft"

@@ -19,9 +19,9 @@ import (
 	"etcpve/agents/kit/tx"
 	"etcpve/agents/treesync"
 	"etcpve/cfs/format/holding"
-	"etcpve/cfs/format/quota"
 	"etcpve/cfs/format/redact"
-	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/rules/quota"
+	"etcpve/cfs/format/rules/refs"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )

@@ -15,7 +15,7 @@ import (
 	"github.com/aymanbagabas/go-udiff"
 
 	"etcpve/agents/files/actions"
-	"etcpve/agents/kit/history"
+	"etcpve/agents/kit/guests/history"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/redact"
 	"etcpve/cfs/format/view"

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"etcpve/agents/files/actions"
-	"etcpve/agents/kit/history"
+	"etcpve/agents/kit/guests/history"
 	"etcpve/agents/kit/method"
 )
 

@@ -10,9 +10,9 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/plan/cluster"
-	"etcpve/cfs/format/owned"
 	"etcpve/cfs/format/redact"
-	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/rules/owned"
+	"etcpve/cfs/format/rules/refs"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"etcpve/agents/kit/history"
+	"etcpve/agents/kit/guests/history"
 	"etcpve/cfs/layout"
 )
 

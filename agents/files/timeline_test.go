@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"etcpve/agents/kit/history"
+	"etcpve/agents/kit/guests/history"
 )
 
 func TestTimelineFollowsMigrationsButNoEarlierGuest(t *testing.T) {

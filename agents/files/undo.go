@@ -9,10 +9,10 @@ import (
 	"slices"
 
 	"etcpve/agents/files/actions"
-	"etcpve/agents/kit/history"
+	"etcpve/agents/kit/guests/history"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/treesync"
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )

@@ -6,7 +6,7 @@ import (
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/treesync"
-	"etcpve/cfs/format/owned"
+	"etcpve/cfs/format/rules/owned"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )

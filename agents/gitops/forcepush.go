@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"etcpve/agents/treesync"
-	"etcpve/cfs/format/merge"
+	"etcpve/cfs/format/rules/merge"
 )
 
 // maxOwnPushes bounds state.OwnPushes.

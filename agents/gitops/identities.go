@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"os"
 
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/tx"
 	"etcpve/agents/treesync"
 )

@@ -4,9 +4,9 @@ import (
 	"slices"
 
 	"etcpve/agents/treesync"
-	"etcpve/cfs/format/merge"
-	"etcpve/cfs/format/owned"
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/merge"
+	"etcpve/cfs/format/rules/owned"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/view"
 )
 

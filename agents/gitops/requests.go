@@ -4,7 +4,7 @@ import (
 	"maps"
 
 	"etcpve/agents/treesync"
-	"etcpve/cfs/format/merge"
+	"etcpve/cfs/format/rules/merge"
 	"etcpve/cfs/format/section"
 )
 

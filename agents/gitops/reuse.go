@@ -7,8 +7,8 @@ import (
 
 	"etcpve/agents/gitops/gitcall"
 	"etcpve/agents/treesync"
-	"etcpve/cfs/format/attachment"
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/attachment"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/layout"
 )
 

@@ -18,8 +18,8 @@ import (
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/lazyregexp"
-	"etcpve/cfs/format/merge"
-	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/rules/merge"
+	"etcpve/cfs/format/rules/refs"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )

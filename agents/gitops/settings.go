@@ -15,7 +15,7 @@ import (
 	"etcpve/agents/kit/proxy"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/definitions"
-	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/rules/refs"
 	"etcpve/cfs/format/schema"
 	keyvalues "etcpve/cfs/format/settings"
 )

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"etcpve/agents/guest/guestkit"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/lxc/settings"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"

@@ -15,7 +15,7 @@ import (
 	guestview "etcpve/agents/guest/view"
 	"etcpve/agents/ha"
 	hafiles "etcpve/agents/ha/files"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/maintenance/plan"

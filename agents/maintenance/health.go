@@ -6,8 +6,8 @@ import (
 
 	"etcpve/agents/alerts/problem"
 	"etcpve/agents/guest/placement"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/reconcile"
-	"etcpve/agents/kit/replica"
 	"etcpve/agents/maintenance/plan"
 	clusterplan "etcpve/agents/plan/cluster"
 	"etcpve/agents/storage"

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"etcpve/agents/guest/power"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/host"
-	"etcpve/agents/kit/replica"
 	"etcpve/cfs/format/guest"
 )
 

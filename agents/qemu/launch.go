@@ -15,9 +15,9 @@ import (
 
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/confine"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/pcilayout"
-	"etcpve/agents/kit/replica"
 	"etcpve/agents/qemu/live/hotplug"
 	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/live/state"
@@ -25,7 +25,7 @@ import (
 	"etcpve/agents/qemu/prepare/backend"
 	"etcpve/agents/qemu/prepare/storages"
 	"etcpve/agents/qemu/prepare/tpm"
-	"etcpve/agents/storage/hints"
+	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/view"
 )
@@ -175,7 +175,7 @@ func (a *Agent) guestOf(ctx context.Context, vmid uint32, c cmdline.Config) cmdl
 // resolveDrives finds a volume, which has to be fit for all drives that have it.
 func resolveDrives(ctx context.Context, resolve func(context.Context, string) (cmdline.Volume, error), c cmdline.Config, id string) (cmdline.Volume, error) {
 	efi, _ := c.Options("efidisk0", "file") // what is wrong with it is said when it is built
-	v, err := resolve(hints.With(ctx, hints.Use{Windows: c.Windows() > 0, EFIDisk: id == efi["file"]}), id)
+	v, err := resolve(storage.WithHints(ctx, storage.Hints{Windows: c.Windows() > 0, EFIDisk: id == efi["file"]}), id)
 	for _, drive := range c.Volumes() {
 		if err == nil && drive.Volume == id {
 			v, err = storages.ForDrive(v, drive)

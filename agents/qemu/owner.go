@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"etcpve/agents/guest/guestkit"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"

@@ -16,15 +16,14 @@ import (
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/reconcile"
-	"etcpve/agents/kit/replica"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/replication/protocol"
 	"etcpve/agents/replication/schedule"
 	"etcpve/agents/replication/volumes"
-	"etcpve/agents/replication/wanted"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/section"
-	"etcpve/cfs/format/trash"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
@@ -46,7 +45,7 @@ type Agent struct {
 }
 
 type listener struct {
-	binding wanted.Binding
+	binding nodeBinding
 	address string
 	stop    context.CancelFunc
 }
@@ -76,8 +75,8 @@ func (a *Agent) Run(ctx context.Context) error {
 }
 
 // Desired reads the jobs, their guests and the records of the copies.
-func (a *Agent) Desired(v *view.View, _ string) (wanted.State, error) {
-	return wanted.Read(v, a.node.Name)
+func (a *Agent) Desired(v *view.View, _ string) (wantedState, error) {
+	return readWanted(v, a.node.Name)
 }
 
 // Seen is what the node shows of replication.
@@ -99,7 +98,7 @@ type Seen struct {
 }
 
 // Observe reads the states of the jobs, and looks for what interrupted runs have left.
-func (a *Agent) Observe(ctx context.Context, _ string, w wanted.State) (Seen, error) {
+func (a *Agent) Observe(ctx context.Context, _ string, w wantedState) (Seen, error) {
 	n := a.node
 	s := n.observeJobs(w)
 	s.Lost, s.Trashed = map[uint32]bool{}, map[uint32]bool{}
@@ -122,7 +121,7 @@ func (a *Agent) Observe(ctx context.Context, _ string, w wanted.State) (Seen, er
 		case (w.Guests[vmid] == nil || !w.Guests[vmid].Exists) && bin.KeepsReplication(vmid):
 		case w.IsFormer(n.Name, vmid), w.Guests[vmid] != nil && w.Guests[vmid].Record.Former.On(n.Name) != nil:
 		case n.has(vmid, resumeFile) && !w.ExpectsRun(n.Name, vmid),
-			n.has(vmid, pendingFile), (&keeper{node: n, guest: job.Job{VMID: vmid}}).hasObsoleteStates(cmp.Or(w.Guests[vmid], &wanted.Guest{}).Record):
+			n.has(vmid, pendingFile), (&keeper{node: n, guest: job.Job{VMID: vmid}}).hasObsoleteStates(cmp.Or(w.Guests[vmid], &Guest{}).Record):
 			s.Leftovers, s.Taken[vmid] = append(s.Leftovers, vmid), n.Turns.IsBusy(vmid)
 		case w.Guests[vmid] == nil:
 			s.Stale = append(s.Stale, vmid)
@@ -172,7 +171,7 @@ type Action struct {
 	Reason string
 
 	first   bool // the run reads whole volumes
-	binding wanted.Binding
+	binding nodeBinding
 }
 
 // String is the action as it is printed and logged.
@@ -206,7 +205,7 @@ const (
 )
 
 // Plan is pure. It has at most one action for a guest, because each works in the background.
-func (a *Agent) Plan(w wanted.State, s Seen) (plan []Action) {
+func (a *Agent) Plan(w wantedState, s Seen) (plan []Action) {
 	switch {
 	case w.Receives && (s.Listening == nil || s.Listening.binding != w.Binding || s.Listening.address != w.Address):
 		plan = append(plan, Action{Verb: Listen, Reason: "this node is the target of a job", binding: w.Binding})
@@ -235,7 +234,7 @@ func (a *Agent) Plan(w wanted.State, s Seen) (plan []Action) {
 	return plan
 }
 
-func (a *Agent) planCopies(w wanted.State, s Seen) (plan []Action) {
+func (a *Agent) planCopies(w wantedState, s Seen) (plan []Action) {
 	for _, vmid := range s.Leftovers {
 		g := layout.Guest{VMID: vmid, Kind: layout.QEMU}
 		if known := w.Guests[vmid]; known != nil && known.Exists {
@@ -274,7 +273,7 @@ func (a *Agent) planCopies(w wanted.State, s Seen) (plan []Action) {
 	return plan
 }
 
-func (a *Agent) planJobs(w wanted.State, s Seen) (plan []Action) {
+func (a *Agent) planJobs(w wantedState, s Seen) (plan []Action) {
 	for _, id := range slices.Sorted(maps.Keys(s.States)) {
 		if !slices.ContainsFunc(w.Jobs, func(j Job) bool { return j.ID == id }) && !s.States[id].IsRunning() {
 			plan = append(plan, Action{Verb: ForgetJob, Job: Job{Job: replica.Job{ID: id}}, Reason: "the job was removed, or its guest has left this node"})
@@ -308,7 +307,7 @@ func (a *Agent) planJobs(w wanted.State, s Seen) (plan []Action) {
 }
 
 // planMirrorEnds ends the mirrors whose job has changed, and those that keep another run from their guest.
-func planMirrorEnds(w wanted.State, s Seen, due []Job) (plan []Action) {
+func planMirrorEnds(w wantedState, s Seen, due []Job) (plan []Action) {
 	for _, vmid := range slices.Sorted(maps.Keys(s.Busy)) {
 		was := s.Busy[vmid].Job
 		end := Action{Verb: EndMirror, Guest: s.Busy[vmid].Guest, Job: was}
@@ -409,7 +408,7 @@ func (n Node) perform(ctx context.Context, action Action) error {
 	if action.Verb == Renumber {
 		return k.followRenumbering(ctx)
 	}
-	if w, err := wanted.Read(view.Dir(n.Tree), n.Name); err != nil || w.Guests[vmid] == nil && w.IsFormer(n.Name, vmid) { // it was renumbered after the plan
+	if w, err := readWanted(view.Dir(n.Tree), n.Name); err != nil || w.Guests[vmid] == nil && w.IsFormer(n.Name, vmid) { // it was renumbered after the plan
 		return cmp.Or(err, replica.ErrBusy)
 	}
 	switch action.Verb {
@@ -479,7 +478,7 @@ func (a *Agent) setListener(l *listener) {
 }
 
 // listen accepts the runs of other nodes, and publishes the address for that.
-func (a *Agent) listen(ctx context.Context, binding wanted.Binding) error {
+func (a *Agent) listen(ctx context.Context, binding nodeBinding) error {
 	a.mu.Lock()
 	l := a.listening
 	a.mu.Unlock()

@@ -7,7 +7,7 @@ import (
 	"os"
 	"slices"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/replication/blocks"
 	"etcpve/agents/replication/protocol"
 	"etcpve/agents/replication/volumes"

@@ -12,8 +12,8 @@ import (
 
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/job"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/host"
-	"etcpve/agents/kit/replica"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/replication/protocol"
 	"etcpve/agents/storage"

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 )
 
 func TestATakeoverAfterDamageToTheListOfJournals(t *testing.T) {

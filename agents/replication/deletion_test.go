@@ -8,10 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/replication/protocol"
 	"etcpve/agents/replication/volumes"
-	"etcpve/agents/replication/wanted"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/view"
@@ -302,7 +301,7 @@ func TestTheLastCopyOfALostOrTruncatedDiskIsKept(t *testing.T) {
 }
 
 func (c *cluster) checkSources() {
-	w, err := wanted.Read(view.Dir(c.node.Tree), "n2")
+	w, err := readWanted(view.Dir(c.node.Tree), "n2")
 	c.must(errors.Join(err, c.node.checkSources(c.Context(), w)))
 }
 

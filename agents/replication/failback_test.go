@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"testing"
 
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/notification"
-	"etcpve/agents/kit/replica"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/replication/blocks"
 	"etcpve/agents/replication/protocol"

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"etcpve/agents/guest/job"
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 )
 
 func TestAContainerIsFrozenUnlessItsJobSkipsThatAndItsStorageHasSnapshots(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/replication"
 	"etcpve/agents/replication/drives"
 	"etcpve/agents/replication/schedule"

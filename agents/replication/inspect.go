@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"etcpve/agents/guest/job"
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/replication/mirror"
 	"etcpve/agents/replication/volumes"
 	"etcpve/agents/storage"

@@ -15,10 +15,9 @@ import (
 
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/holder"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/notification"
-	"etcpve/agents/kit/replica"
 	"etcpve/agents/replication/protocol"
-	"etcpve/agents/replication/wanted"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
@@ -30,7 +29,7 @@ import (
 func (c *cluster) checkCopies() (titles []string) {
 	c.Helper()
 	c.node.Notify = func(_ context.Context, e notification.Event) error { titles = append(titles, e.Title); return nil }
-	w, err := wanted.Read(view.Dir(c.node.Tree), c.node.Name)
+	w, err := readWanted(view.Dir(c.node.Tree), c.node.Name)
 	c.must(err)
 	c.must(c.node.recordFault(c.Context(), w.Guests[100]))
 	return titles
@@ -132,7 +131,7 @@ func TestTheVolumesThatATakeoverLeavesAreChecked(t *testing.T) {
 	c.change(func(r *replica.Record) {
 		r.Copies["n2"] = replica.Copy{Time: 5, State: "diverged-1", Diverged: true, Disks: r.Copies["n2"].Disks}
 	})
-	w, err := wanted.Read(view.Dir(c.node.Tree), "n2")
+	w, err := readWanted(view.Dir(c.node.Tree), "n2")
 	c.must(errors.Join(err, c.node.checkCopies(t.Context(), w)))
 	c.overwrite(disk0)
 	if c.checkCopies(); !strings.Contains(c.record().Copies["n2"].Fault(), "another program has written") {

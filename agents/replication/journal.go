@@ -13,7 +13,7 @@ import (
 	"slices"
 	"syscall"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/replication/blocks"
 	"etcpve/agents/replication/volumes"
 	"etcpve/cfs/format/holding"

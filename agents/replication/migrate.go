@@ -7,7 +7,7 @@ import (
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )

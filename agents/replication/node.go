@@ -16,15 +16,14 @@ import (
 	"time"
 
 	"etcpve/agents/guest/job"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/notification"
-	"etcpve/agents/kit/replica"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/kit/wait"
 	"etcpve/agents/replication/schedule"
 	"etcpve/agents/replication/volumes"
-	"etcpve/agents/replication/wanted"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
@@ -109,7 +108,7 @@ func (n Node) scheduler(line func(string)) schedule.Scheduler {
 	members, _ := tunnel.ReadMembers(n.Tree) // then no other node is online
 	states := n.states()
 	states.Also = line
-	return schedule.Scheduler{Node: n.Name, Zone: host.Location(), States: states, Sync: n.sync, Notify: n.notifyFailure, IsAway: func(node string) bool { return wanted.IsAway(view.Dir(n.Tree), node) },
+	return schedule.Scheduler{Node: n.Name, Zone: host.Location(), States: states, Sync: n.sync, Notify: n.notifyFailure, IsAway: func(node string) bool { return IsAway(view.Dir(n.Tree), node) },
 		Online: func(node string) bool { return node == n.Name || members.Online(node) == nil }}
 }
 
@@ -159,7 +158,7 @@ func Request(tree, id string) error {
 // RunNow runs a job in this process, or all jobs of the node that are due for the ID "". line gets
 // the lines of the logs, and may be nil. With verify, each run compares its whole copy.
 func (n Node) RunNow(ctx context.Context, id string, verify bool, line func(string)) (failures error) {
-	w, err := wanted.Read(view.Dir(n.Tree), n.Name)
+	w, err := readWanted(view.Dir(n.Tree), n.Name)
 	if err != nil {
 		return err
 	}

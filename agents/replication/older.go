@@ -10,7 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/replication/blocks"
 	"etcpve/agents/replication/volumes"
 	"etcpve/cfs/format/view"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 )
 
 // restore returns the letters on the disks of a new guest with the state that the copy had some runs ago.

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"etcpve/agents/guest/guestkit"
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/replication/blocks"
 	"etcpve/agents/replication/volumes"
 	"etcpve/cfs/format/guest"

@@ -12,11 +12,9 @@ import (
 	"time"
 
 	"etcpve/agents/guest/job"
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/replication/drives"
 	"etcpve/agents/replication/protocol"
-	"etcpve/agents/replication/renumber"
-	"etcpve/agents/replication/sources"
 	"etcpve/agents/replication/volumes"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
@@ -40,10 +38,10 @@ func (s *session) prepare(ctx context.Context, offers []protocol.Offer, pin bool
 			s.note("%s", err)
 		}
 	}
-	disks := sources.Match(offers, own.Disks)
+	disks := matchOffers(offers, own.Disks)
 	for _, o := range offers {
 		_, _, err := s.storageFor(ctx, o)
-		if err = cmp.Or(err, sources.RefuseShrunken(o, disks[o.Key])); err != nil {
+		if err = cmp.Or(err, refuseShrunken(o, disks[o.Key])); err != nil {
 			return nil, fmt.Errorf("%s: %w", o.Key, err)
 		}
 		if disks[o.Key].SourceFault != "" {
@@ -74,7 +72,7 @@ func (s *session) prepare(ctx context.Context, offers []protocol.Offer, pin bool
 
 // followRenumbering gives what this node has under the guest's former VMID the present one.
 func (k *keeper) followRenumbering(ctx context.Context) error {
-	return renumber.Follower{Guest: k.guest, Dir: k.node.Dir, Journals: pendingFile, Lists: []string{appliedFile, undoFile, pinsFile}}.Follow(ctx)
+	return renumbering{Guest: k.guest, Dir: k.node.Dir, Journals: pendingFile, Lists: []string{appliedFile, undoFile, pinsFile}}.Follow(ctx)
 }
 
 // disown takes the names out of the record that do not stand for the job's own volumes: one that was

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"etcpve/agents/guest/job"
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/replication/protocol"
 	"etcpve/agents/replication/schedule"

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"etcpve/agents/kit/replica"
-	"etcpve/cfs/format/trash"
+	"etcpve/agents/kit/guests/replica"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )

@@ -7,9 +7,8 @@ import (
 	"fmt"
 	"slices"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/replication/drives"
-	"etcpve/agents/replication/restore"
 	"etcpve/cfs/format/view"
 )
 
@@ -52,7 +51,7 @@ func (n Node) Restore(ctx context.Context, q Restoration) error {
 	if isDamaged && !q.Force {
 		return fmt.Errorf("state '%s' may be damaged, because one of its volumes has been changed or deleted; use --force to restore it anyway", q.State)
 	}
-	order := restore.Order{From: k.guest, To: n.guest(g.Kind, q.NewID), Images: n.Images, States: states, Activate: n.Kinds[g.Kind].Activate, Say: q.Say}
+	order := restoreOrder{From: k.guest, To: n.guest(g.Kind, q.NewID), Images: n.Images, States: states, Activate: n.Kinds[g.Kind].Activate, Say: q.Say}
 	return order.Create(ctx, drives.IsolatedCopy(original, q.NewID), func() error {
 		_, _, err := n.FindState(q.VMID, q.State) // a run may have deleted a pinned state while it was read
 		return err

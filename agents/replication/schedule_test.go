@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/replication"
 	"etcpve/agents/replication/schedule"
 )

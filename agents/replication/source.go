@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"etcpve/agents/guest/job"
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/replication/drives"
 	"etcpve/agents/replication/protocol"
 	"etcpve/agents/replication/schedule"

@@ -10,24 +10,22 @@ import (
 	"slices"
 	"time"
 
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/reconcile"
-	"etcpve/agents/kit/replica"
-	"etcpve/agents/replication/health"
 	"etcpve/agents/replication/schedule"
-	"etcpve/agents/replication/wanted"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/treefile"
 )
 
 // A Status is what is known of a job on the node of its guest.
-type Status = health.Status
+type Status = jobHealth
 
 // checkedKey is the line of a node's status that says when it has last checked its copies.
 const checkedKey = "copies checked"
 
 // observeJobs returns what the statuses of this node's jobs need.
-func (n Node) observeJobs(w wanted.State) Seen {
+func (n Node) observeJobs(w wantedState) Seen {
 	s := Seen{Now: time.Now(), Scheduler: n.scheduler(nil), States: map[string]schedule.State{}, Taken: map[uint32]bool{}, Checked: map[string]int64{}}
 	for _, id := range n.states().IDs() {
 		s.States[id] = n.states().Load(id)
@@ -50,7 +48,7 @@ func (n Node) observeJobs(w wanted.State) Seen {
 	return s
 }
 
-func statuses(w wanted.State, seen Seen) (all []Status) {
+func statuses(w wantedState, seen Seen) (all []Status) {
 	for _, j := range w.Jobs {
 		g := w.Guests[j.VMID]
 		status := Status{Job: j, State: seen.States[j.ID], Record: g.Record}
@@ -66,7 +64,7 @@ func statuses(w wanted.State, seen Seen) (all []Status) {
 		case waits:
 			status.Postponed = last
 		}
-		status.Lapse = status.FindLapse(health.Facts{Now: seen.Now, Scheduler: seen.Scheduler, Checked: seen.Checked, JobsSaved: seen.JobsSaved})
+		status.Lapse = status.FindLapse(healthFacts{Now: seen.Now, Scheduler: seen.Scheduler, Checked: seen.Checked, JobsSaved: seen.JobsSaved})
 		all = append(all, status)
 	}
 	return all
@@ -74,7 +72,7 @@ func statuses(w wanted.State, seen Seen) (all []Status) {
 
 // Statuses returns the jobs of this node's guests.
 func (n Node) Statuses() ([]Status, error) {
-	w, err := wanted.Read(view.Dir(n.Tree), n.Name)
+	w, err := readWanted(view.Dir(n.Tree), n.Name)
 	return statuses(w, n.observeJobs(w)), err
 }
 
@@ -100,8 +98,8 @@ func (n Node) WhyNotRun(id string, vmid uint32) (layout.Kind, string) {
 }
 
 // Guests returns all guests of the cluster that have a job or a copy, in the order of their VMIDs.
-func (n Node) Guests() (all []wanted.Guest, err error) {
-	w, err := wanted.Read(view.Dir(n.Tree), n.Name)
+func (n Node) Guests() (all []Guest, err error) {
+	w, err := readWanted(view.Dir(n.Tree), n.Name)
 	for _, vmid := range slices.Sorted(maps.Keys(w.Guests)) {
 		if g := w.Guests[vmid]; g.Exists {
 			all = append(all, *g)
@@ -120,7 +118,7 @@ const (
 const maxJobLines = 50
 
 // Report shows the copies of this node's guests, and what has failed.
-func (a *Agent) Report(_ string, w wanted.State, s Seen, _ error) reconcile.Report {
+func (a *Agent) Report(_ string, w wantedState, s Seen, _ error) reconcile.Report {
 	r := reconcile.Report{Path: replica.File, Content: w.Content, PerNode: true, Errors: w.Problems}
 	again := func(wait time.Duration) { r.Again = min(cmp.Or(r.Again, idlePoll), wait) }
 	if len(w.Guests)+len(s.Leftovers) > 0 {

@@ -5,9 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/replication/schedule"
-	"etcpve/agents/replication/wanted"
 	"etcpve/cfs/layout"
 )
 
@@ -39,7 +38,7 @@ func TestAJobFailsWithoutAFailedRun(t *testing.T) {
 	} {
 		f := facts{job: Job{Kind: layout.QEMU, Job: replica.Job{ID: "100-0", VMID: 100, Target: "n2", Schedule: "*/1"}}, copy: replica.Copy{Time: now - 30}, checked: map[string]int64{"n2": now}}
 		test.change(&f)
-		w := wanted.State{Jobs: []Job{f.job}, Guests: map[uint32]*wanted.Guest{100: {Lock: f.lock, Record: replica.Record{Node: "n1", Copies: map[string]replica.Copy{"n2": f.copy}}}}}
+		w := wantedState{Jobs: []Job{f.job}, Guests: map[uint32]*Guest{100: {Lock: f.lock, Record: replica.Record{Node: "n1", Copies: map[string]replica.Copy{"n2": f.copy}}}}}
 		got := statuses(w, Seen{Now: time.Unix(now, 0), Checked: f.checked, States: map[string]schedule.State{"100-0": f.state},
 			Scheduler: schedule.Scheduler{Node: "n1", Zone: time.UTC}})[0].Problem("n1")
 		if (got == "") != (test.want == "") || !strings.Contains(got, test.want) {

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/replication/protocol"
 	"etcpve/agents/replication/volumes"
 	"etcpve/agents/storage"

@@ -11,12 +11,11 @@ import (
 	"time"
 
 	"etcpve/agents/guest/job"
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/replication/blocks"
 	"etcpve/agents/replication/mirror"
 	"etcpve/agents/replication/protocol"
 	"etcpve/agents/replication/schedule"
-	"etcpve/agents/replication/sources"
 	"etcpve/agents/replication/volumes"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -225,7 +224,7 @@ func (y *synchronizer) markInSync(ctx context.Context) error {
 		c.InSync = true
 		r.Copies[y.job.Target] = c
 		if y.mirror == nil {
-			return errors.Join(sources.NoteDevices(y.guest(), y.node.store(y.job.VMID), c), ctx.Err())
+			return errors.Join(noteDevices(y.guest(), y.node.store(y.job.VMID), c), ctx.Err())
 		}
 		return ctx.Err()
 	})

@@ -13,11 +13,10 @@ import (
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/placement"
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/sample"
 	"etcpve/agents/replication/drives"
 	"etcpve/agents/replication/volumes"
-	"etcpve/agents/replication/wanted"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/resources"
@@ -84,7 +83,7 @@ func (k *keeper) recoverGuest(ctx context.Context) error {
 	if err == nil {
 		return nil
 	}
-	if w, _ := wanted.Read(view.Dir(k.node.Tree), k.node.Name); w.Guests[k.guest.VMID] != nil {
+	if w, _ := readWanted(view.Dir(k.node.Tree), k.node.Name); w.Guests[k.guest.VMID] != nil {
 		_ = k.node.recordFault(ctx, w.Guests[k.guest.VMID]) // the periodic check does that too
 	}
 	return err

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"etcpve/agents/guest/job"
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/kit/wait"
 	"etcpve/agents/replication/blocks"

@@ -8,13 +8,10 @@ import (
 	"sync"
 	"time"
 
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/reconcile"
-	"etcpve/agents/kit/replica"
 	"etcpve/agents/kit/wait"
-	"etcpve/agents/replication/health"
 	"etcpve/agents/replication/schedule"
-	"etcpve/agents/replication/sources"
-	"etcpve/agents/replication/wanted"
 	"etcpve/cfs/format/view"
 )
 
@@ -30,7 +27,7 @@ func (a *Agent) watch(ctx context.Context) {
 	for {
 		began := time.Now()
 		err := reconcile.Recover(a.log, func() error {
-			w, err := wanted.Read(view.Dir(a.node.Tree), a.node.Name)
+			w, err := readWanted(view.Dir(a.node.Tree), a.node.Name)
 			if err != nil {
 				return err
 			}
@@ -48,15 +45,15 @@ func (a *Agent) watch(ctx context.Context) {
 		if err != nil && ctx.Err() == nil {
 			a.log.Debug("cannot check the copies", "err", err) // the jobs report that they are not confirmed
 		}
-		if wait.Sleep(ctx, max(health.CheckPeriod-time.Since(began), secondLook)) != nil {
+		if wait.Sleep(ctx, max(healthCheckPeriod-time.Since(began), secondLook)) != nil {
 			return
 		}
 	}
 }
 
 // checkCopies inspects the complete copies of this node, and records what has changed about them.
-func (n Node) checkCopies(ctx context.Context, w wanted.State) (err error) {
-	var changed []*wanted.Guest
+func (n Node) checkCopies(ctx context.Context, w wantedState) (err error) {
+	var changed []*Guest
 	for _, g := range w.Guests {
 		own := g.Record.Copies[n.Name]
 		if !g.Exists || !own.IsComplete() && len(g.Record.Pinned) == 0 {
@@ -83,7 +80,7 @@ func (n Node) checkCopies(ctx context.Context, w wanted.State) (err error) {
 }
 
 // recordFault inspects a copy again, and writes the result into the record unless that changes meanwhile.
-func (n Node) recordFault(ctx context.Context, g *wanted.Guest) error {
+func (n Node) recordFault(ctx context.Context, g *Guest) error {
 	k := &keeper{node: n, guest: n.guest(g.Kind, g.VMID)}
 	isArriving := k.mayBeMigrating() && !g.Record.IsStandby()
 	isNew := false
@@ -110,7 +107,7 @@ func (n Node) recordFault(ctx context.Context, g *wanted.Guest) error {
 }
 
 // checkStoppedGuests marks a copy stale if another program has written to a volume of its stopped guest.
-func (n Node) checkStoppedGuests(ctx context.Context, w wanted.State) (failures error) {
+func (n Node) checkStoppedGuests(ctx context.Context, w wantedState) (failures error) {
 	for _, j := range w.Jobs {
 		if !j.InSync || n.Turns.IsBusy(j.VMID) || !n.hasChangedSinceRun(ctx, j) {
 			continue
@@ -133,12 +130,12 @@ func (n Node) hasChangedSinceRun(ctx context.Context, j Job) bool {
 	if err != nil { // the status reports it, and the next check looks again
 		return false
 	}
-	return sources.HaveChanged(ctx, n.guest(j.Kind, j.VMID), n.store(j.VMID), r.Copies[j.Target])
+	return sourcesHaveChanged(ctx, n.guest(j.Kind, j.VMID), n.store(j.VMID), r.Copies[j.Target])
 }
 
 // checkSources records which replicated volumes this node's stopped guests have lost, so that no run deletes
 // their last copy, and asks for a run, whose failure tells the operator. A copy that has lost its job no longer counts as in sync, because nothing would check that.
-func (n Node) checkSources(ctx context.Context, w wanted.State) (failures error) {
+func (n Node) checkSources(ctx context.Context, w wantedState) (failures error) {
 	for _, j := range w.Jobs {
 		guest := n.guest(j.Kind, j.VMID)
 		if len(guest.FindVolumeFaults(ctx)) == 0 {
@@ -161,13 +158,13 @@ func (n Node) checkSources(ctx context.Context, w wanted.State) (failures error)
 }
 
 // notifyOfLapses notifies once of each lapse that has lasted. It takes and returns for how many checks each has.
-func (n Node) notifyOfLapses(ctx context.Context, w wanted.State, before map[string]int) map[string]int {
+func (n Node) notifyOfLapses(ctx context.Context, w wantedState, before map[string]int) map[string]int {
 	now := map[string]int{}
 	for _, s := range statuses(w, n.observeJobs(w)) {
-		if s.Lapse == health.NoLapse || s.Disabled || s.Error != "" && s.Lapse != health.TooOld { // a failed run has notified
+		if s.Lapse == noLapse || s.Disabled || s.Error != "" && s.Lapse != lapseTooOld { // a failed run has notified
 			continue
 		}
-		if wanted.IsAway(view.Dir(n.Tree), s.Target) {
+		if IsAway(view.Dir(n.Tree), s.Target) {
 			continue
 		}
 		key := fmt.Sprint(s.ID, " ", s.Lapse)
@@ -183,7 +180,7 @@ func (n Node) notifyOfLapses(ctx context.Context, w wanted.State, before map[str
 // that have been shut down. A run that fails now counts as postponed: its target may be going down too.
 func (a *Agent) Leave(ctx context.Context) error {
 	n := a.node
-	w, err := wanted.Read(view.Dir(n.Tree), n.Name)
+	w, err := readWanted(view.Dir(n.Tree), n.Name)
 	if err != nil || len(w.Jobs) == 0 || n.LastRunTime == nil {
 		return nil // without the tree, no run can be recorded
 	}

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"etcpve/agents/kit/reconcile"
-	"etcpve/agents/storage/damage"
 	"etcpve/agents/storage/hang"
 	"etcpve/cfs/format/view"
 )
@@ -267,7 +266,7 @@ func (a *Agent) Report(_ string, w Wanted, seen map[string]Seen, _ error) reconc
 		r.Lines = append(r.Lines, reconcile.Line{Key: "storage " + id, Value: value})
 		r.Errors = append(r.Errors, seen[id].HungDirectories...)
 		if text := seen[id].Damage; text != "" {
-			r.Lines = append(r.Lines, damage.Line(id, text))
+			r.Lines = append(r.Lines, DamageLine(id, text))
 		}
 	}
 	for _, warning := range w.Warnings {

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 
 	"etcpve/agents/kit/confine"
-	"etcpve/agents/storage/cephconf"
 	"etcpve/agents/storage/image"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
@@ -67,7 +66,7 @@ func (b Blockdev) Files() (files confine.Files) {
 		files.Write = []string{path}
 	}
 	if conf, ok := node["conf"].(string); ok {
-		files.Read = append(cephconf.Keyrings(conf, fmt.Sprint(node["user"])), conf)
+		files.Read = append(CephKeyrings(conf, fmt.Sprint(node["user"])), conf)
 	}
 	for _, d := range b.Dependencies {
 		switch {

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"etcpve/agents/storage"
-	"etcpve/agents/storage/bandwidth"
 	"etcpve/agents/storage/prune"
 	"etcpve/cfs/format/user"
 	"etcpve/fixtures/golden"
@@ -225,7 +224,7 @@ func TestGoldenBandwidth(t *testing.T) {
 	}
 	for _, c := range cases {
 		golden.Case(t, suite, c.Name, func(t *testing.T) {
-			b := bandwidth.Query{Operation: c.Operation, Override: c.Override, Datacenter: datacenter}
+			b := storage.BandwidthQuery{Operation: c.Operation, Override: c.Override, Datacenter: datacenter}
 			for _, s := range c.Storages {
 				if s != nil {
 					b.Storages = append(b.Storages, *s)

@@ -10,7 +10,6 @@ import (
 	"slices"
 
 	"etcpve/agents/storage/hang"
-	"etcpve/agents/storage/identity"
 	"etcpve/agents/storage/mounts"
 	"etcpve/cfs/format/storageid"
 )
@@ -39,14 +38,14 @@ func (c Catalog) whyMarkerIsMissing(s *Config) (string, error) {
 		return "", nil
 	}
 	path := storageid.MarkerPath(s.Path())
-	recorded, err := identity.Recorded(c.Tree, path)
+	recorded, err := RecordedIdentity(c.Tree, path)
 	if err != nil {
 		return "", err
 	}
 	if len(recorded.Identities) == 0 {
 		return "", nil
 	}
-	found, err := identity.InFile(path)
+	found, err := IdentityInFile(path)
 	if err != nil {
 		return "", err
 	}
@@ -67,7 +66,7 @@ func (c Catalog) markIfShare(ctx context.Context, s *Config) error {
 	if !s.HasMarker() {
 		return nil
 	}
-	recorded, err := identity.Recorded(c.Tree, storageid.MarkerPath(s.Path()))
+	recorded, err := RecordedIdentity(c.Tree, storageid.MarkerPath(s.Path()))
 	if err != nil {
 		return err
 	}
@@ -87,14 +86,14 @@ func (c Catalog) recordMarker(ctx context.Context, s *Config, record func(e *sto
 	if err := createMarker(path); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	found, err := identity.InFile(path)
+	found, err := IdentityInFile(path)
 	if err != nil {
 		return err
 	}
 	if found == "" {
 		return fmt.Errorf("the marker %s is empty; remove it", path)
 	}
-	_, err = identity.Edit(ctx, c.Tree, path, func(e *storageid.Entry) { record(e, found) })
+	_, err = EditIdentity(ctx, c.Tree, path, func(e *storageid.Entry) { record(e, found) })
 	return err
 }
 
@@ -124,6 +123,6 @@ func (c Catalog) forgetMarker(ctx context.Context, s *Config) error {
 	if slices.ContainsFunc(all, func(other *Config) bool { return other.HasMarker() && storageid.MarkerPath(other.Path()) == path }) {
 		return nil
 	}
-	_, err = identity.Edit(ctx, c.Tree, path, func(e *storageid.Entry) { *e = storageid.Entry{} })
+	_, err = EditIdentity(ctx, c.Tree, path, func(e *storageid.Entry) { *e = storageid.Entry{} })
 	return err
 }

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/guest"
 	holders "etcpve/cfs/format/holding"

@@ -9,9 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/storage/hang"
-	"etcpve/agents/storage/resolved"
 	"etcpve/cfs/layout/treefile"
 )
 
@@ -41,14 +40,14 @@ var resolutions struct {
 	sync.Mutex
 	of      string // the tree, the node and the text of storage.cfg
 	configs map[string]*Config
-	index   *resolved.Index
+	index   *targetIndex
 }
 
 // A resolver finds targets for one question.
 type resolver struct {
 	Catalog
 	configs map[string]*Config // of all storages of the cluster
-	index   *resolved.Index
+	index   *targetIndex
 }
 
 // resolving calls f with a resolver. Questions of one process are answered one at a time.
@@ -61,7 +60,7 @@ func (c Catalog) resolving(f func(resolver)) error {
 	defer resolutions.Unlock()
 	if of := c.Tree + "\n" + c.Node + "\n" + string(text); of != resolutions.of {
 		all, _ := ParseConfigs(string(text))
-		resolutions.of, resolutions.configs, resolutions.index = of, map[string]*Config{}, resolved.NewIndex()
+		resolutions.of, resolutions.configs, resolutions.index = of, map[string]*Config{}, newTargetIndex()
 		for _, s := range all {
 			resolutions.configs[s.ID] = s
 		}
@@ -77,11 +76,11 @@ func (r resolver) onShared(volume string) bool {
 }
 
 // resolve returns the target of a volume ID or path, from the cache unless that was resolved before a time.
-func (r resolver) resolve(ctx context.Context, volume string, notBefore time.Time) resolved.Target {
+func (r resolver) resolve(ctx context.Context, volume string, notBefore time.Time) resolvedTarget {
 	if t, ok := r.index.Target(volume); ok && !t.Resolved.Before(notBefore) {
 		return t
 	}
-	t := resolved.Target{VMID: inventory.NamedAfter(volume), Disk: true}
+	t := resolvedTarget{VMID: inventory.NamedAfter(volume), Disk: true}
 	var place hang.Guarded
 	var path func() (string, error)
 	if filepath.IsAbs(volume) {
@@ -102,7 +101,7 @@ func (r resolver) resolve(ctx context.Context, volume string, notBefore time.Tim
 	if path != nil && !place.IsLate() { // the questions of all other guests wait meanwhile
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), resolveWait)
 		unseen := t
-		if found, err := hang.Call(ctx, place, func(context.Context) (resolved.Target, error) { return unseen.WithFile(path) }); err == nil {
+		if found, err := hang.Call(ctx, place, func(context.Context) (resolvedTarget, error) { return unseen.WithFile(path) }); err == nil {
 			t = found
 		}
 		cancel()

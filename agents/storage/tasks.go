@@ -4,7 +4,7 @@ import (
 	"context"
 	"strconv"
 
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/task"
 )
 

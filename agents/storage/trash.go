@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"etcpve/cfs/format/guest"
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/layout"
 )
 

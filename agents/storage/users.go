@@ -7,9 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"etcpve/agents/kit/inventory"
-	"etcpve/agents/kit/replica"
-	"etcpve/agents/storage/resolved"
+	"etcpve/agents/kit/guests/inventory"
+	"etcpve/agents/kit/guests/replica"
 	holders "etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -28,7 +27,7 @@ func (g claimant) attached() []inventory.Mention {
 
 // A usage is who has to do with one volume.
 type usage struct {
-	resolved.Target
+	resolvedTarget
 	named []claimant // in the order of their VMIDs
 	open  []opener
 	owner claimant // its Guest is nil if no guest names the volume
@@ -56,7 +55,7 @@ func (u usage) claimantOf(vmid uint32) (claimant, bool) {
 // A matcher compares volumes with one target.
 type matcher struct {
 	resolver
-	wanted    resolved.Target
+	wanted    resolvedTarget
 	notBefore time.Time // of resolutions that are trusted to be different
 	vmids     map[uint32]bool
 }
@@ -66,7 +65,7 @@ func (m matcher) matches(ctx context.Context, node, volume string) bool {
 	if node != m.Node && !m.onShared(volume) && !(m.wanted.Shared && volume[0] == '/') { // it is that node's own
 		return false
 	}
-	same := func(t resolved.Target) bool { return m.wanted.Is(t) || m.wanted.Contains(t) }
+	same := func(t resolvedTarget) bool { return m.wanted.Is(t) || m.wanted.Contains(t) }
 	if !same(m.resolve(ctx, volume, m.notBefore)) {
 		return false
 	}
@@ -117,7 +116,7 @@ func (c Catalog) usageOf(ctx context.Context, x *inventory.Index, volume string,
 	}
 	var unread error // of the records that say who has the volume
 	err = c.resolving(func(r resolver) {
-		u.Target = r.resolve(ctx, volume, time.Now())
+		u.resolvedTarget = r.resolve(ctx, volume, time.Now())
 		if !u.Disk {
 			return
 		}
@@ -126,7 +125,7 @@ func (c Catalog) usageOf(ctx context.Context, x *inventory.Index, volume string,
 		} else {
 			r.updateIndex(ctx, x.Guests, notBefore)
 		}
-		m := matcher{r, u.Target, notBefore, map[uint32]bool{u.VMID: true}}
+		m := matcher{r, u.resolvedTarget, notBefore, map[uint32]bool{u.VMID: true}}
 		if u.named, unread = m.findClaimants(ctx, x); unread != nil || rigor == forOwner {
 			return
 		}

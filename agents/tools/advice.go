@@ -7,8 +7,8 @@ import (
 	"etcpve/agents/guest/guestkit"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/lazyregexp"
-	"etcpve/cfs/format/owned"
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/owned"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )

@@ -12,7 +12,7 @@ import (
 
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/cli"
-	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/rules/refs"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout/draft"
 )

@@ -21,7 +21,7 @@ import (
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/redact"
-	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/rules/refs"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/layout"
 )

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"slices"
 
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/cfs/format/guest"
-	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/rules/refs"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/text"
-	"etcpve/cfs/format/trash"
 	"etcpve/cfs/layout"
 )
 

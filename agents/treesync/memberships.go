@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"etcpve/cfs/format"
-	"etcpve/cfs/format/attachment"
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/attachment"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/user"
 )
 

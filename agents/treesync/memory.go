@@ -7,8 +7,8 @@ import (
 	"io/fs"
 	"maps"
 
-	"etcpve/agents/kit/inventory"
-	"etcpve/cfs/format/trash"
+	"etcpve/agents/kit/guests/inventory"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"etcpve/cfs/format"
-	"etcpve/cfs/format/attachment"
+	"etcpve/cfs/format/rules/attachment"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/view"
 )

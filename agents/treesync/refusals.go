@@ -4,9 +4,9 @@ import (
 	"fmt"
 
 	"etcpve/agents/guest/job"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/cfs/format"
-	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/rules/refs"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/layout"
 )

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"etcpve/cfs/format/attachment"
-	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/rules/attachment"
+	"etcpve/cfs/format/rules/refs"
 )
 
 func TestAnOutdatedSourceLeavesOtherGuestsAlone(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/guest"
-	"etcpve/cfs/format/merge"
+	"etcpve/cfs/format/rules/merge"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
 )

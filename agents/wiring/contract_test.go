@@ -21,7 +21,6 @@ import (
 	"testing"
 	"time"
 
-	"etcpve/agents/kit/planner"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/qemu/live/record"
 	"etcpve/cfs/format/view"
@@ -186,7 +185,7 @@ func stepsOf(plans []reconcile.KeyPlan) (steps []string) {
 func (n *node) planAndSave(name string, e edit, log *output) (keys []string) {
 	n.Helper()
 	n.awaitEmptyPlan(name, nil)
-	plans, err := planner.Ask(n.Context(), n.env().planSocket(name), e.files)
+	plans, err := reconcile.AskForPlan(n.Context(), n.env().planSocket(name), e.files)
 	planned := stepsOf(plans)
 	if err != nil || len(planned) == 0 {
 		n.Fatalf("%s: got the plan %+v, %v; want steps", name, plans, err)

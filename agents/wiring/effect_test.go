@@ -33,11 +33,11 @@ var readersOfFiles = map[string]string{
 	noeffect.VM:                     "agents/qemu agents/guest agents/rest/console agents/firewall agents/network agents/ha cfs/format/guest",
 	noeffect.Container:              "agents/lxc agents/guest agents/rest/console agents/firewall agents/network cfs/format/guest",
 	noeffect.Node:                   "agents/node agents/guest agents/qemu agents/network",
-	"datacenter.cfg":                "cfs/format/sdn cfs/format/nextid cfs/format/tokenpolicy agents",
+	"datacenter.cfg":                "cfs/format/sdn cfs/format/rules/nextid cfs/format/rules/tokenpolicy agents",
 	"storage.cfg":                   "agents/storage plugins/storage agents/backup agents/guest agents/qemu agents/wiring",
 	"jobs.cfg":                      "agents/backup agents/guest/autosnap agents/kit/jobs agents/access agents/storage agents/lxc/dump agents/qemu/dump agents/guest/job",
-	"replication.cfg":               "agents/replication agents/kit/replica",
-	"remote-replication.cfg":        "agents/replication/remote agents/kit/replica",
+	"replication.cfg":               "agents/replication agents/kit/guests/replica",
+	"remote-replication.cfg":        "agents/replication/remote agents/kit/guests/replica",
 	"domains.cfg":                   "agents/access plugins/realm cfs/format/realmtls",
 	"alerts.cfg":                    "agents/alerts",
 	"cloud-images.cfg":              "agents/storage/cloudimage",
@@ -81,7 +81,7 @@ var readIndirectly = map[string][2]string{
 	`timeframe|cf|ds`:   {"agents/statistics/roundrobin/graph.go", `"timeframe"`},
 	`replicate`:         {"agents/replication/drives/drives.go", `"replicate"`},
 	`skip-config-check`: {"agents/guest/move/plan.go", `tasks.SkipConfigCheck`},
-	`trash-days`:        {"cfs/format/trash/bin.go", `c.Get("trash-days")`},
+	`trash-days`:        {"cfs/format/rules/trash/bin.go", `c.Get("trash-days")`},
 }
 
 func isReadIndirectly(key string) bool {

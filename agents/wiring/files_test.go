@@ -14,7 +14,6 @@ import (
 	"strings"
 	"testing"
 
-	"etcpve/agents/kit/planner"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/rest/resttest"
 )
@@ -227,7 +226,7 @@ func TestRefusedSavesAreShownToWhoMayReadTheFile(t *testing.T) {
 func (n *node) awaitEmptyPlan(name string, files map[string][]byte) {
 	n.Helper()
 	n.await(name+" plans nothing for an unchanged tree", func() bool {
-		plans, err := planner.Ask(n.Context(), n.env().planSocket(name), files)
+		plans, err := reconcile.AskForPlan(n.Context(), n.env().planSocket(name), files)
 		return err == nil && !slices.ContainsFunc(plans, func(p reconcile.KeyPlan) bool { return len(p.Steps) > 0 || p.Unknown != "" })
 	})
 }

@@ -16,7 +16,7 @@ import (
 	"sync"
 	"testing"
 
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/rest"
 	"etcpve/agents/rest/resttest"

@@ -16,18 +16,17 @@ import (
 
 	"etcpve/agents/kit/endpoint"
 	"etcpve/agents/kit/method"
-	"etcpve/agents/kit/planner"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/plan"
 	"etcpve/agents/plan/cluster"
 )
 
 // plannerOf returns what answers for the plans of an agent, nil for one that applies no files.
-func plannerOf(a agent) planner.Planner {
+func plannerOf(a agent) reconcile.Planner {
 	switch a := a.(type) {
 	case interface{ Loop() *reconcile.Loop }:
 		return a.Loop()
-	case planner.Planner:
+	case reconcile.Planner:
 		return a
 	}
 	return nil
@@ -44,12 +43,12 @@ func (p env) servePlans(ctx context.Context, name string, a agent, log *slog.Log
 	if plans == nil {
 		return
 	}
-	l, err := planner.Listen(p.planSocket(name))
+	l, err := reconcile.ListenForPlans(p.planSocket(name))
 	if err != nil {
 		log.Warn("the agent's plan socket is not available", "agent", name, "err", err)
 		return
 	}
-	planner.Serve(ctx, l, plans)
+	reconcile.ServePlans(ctx, l, plans)
 }
 
 // clusterPlanner makes plans with the running agents of all nodes.
@@ -71,7 +70,7 @@ func (p env) askAgents(ctx context.Context, files plan.Files) (all []cluster.Age
 	for i, name := range names {
 		asking.Go(func() {
 			var err error
-			if byAgent[i], err = planner.Ask(ctx, p.planSocket(name), files); err != nil {
+			if byAgent[i], err = reconcile.AskForPlan(ctx, p.planSocket(name), files); err != nil {
 				byAgent[i] = []reconcile.KeyPlan{{Unknown: err.Error()}}
 			}
 		})
@@ -98,7 +97,7 @@ func (p env) askForPlan(ctx context.Context, signer endpoint.Signer, node, at st
 		return err
 	}
 	defer peer.Close()
-	peer.Timeout = planner.Timeout + 5*time.Second
+	peer.Timeout = reconcile.PlanTimeout + 5*time.Second
 	return peer.Ask(ctx, http.MethodPost, at, form, into)
 }
 
@@ -110,8 +109,8 @@ func (p env) printPlans(ctx context.Context, made map[string]agent) (failure err
 		if own == nil {
 			continue
 		}
-		plans, err := planner.Ask(ctx, p.planSocket(name), nil)
-		if errors.Is(err, planner.ErrNotRunning) || errors.Is(err, fs.ErrPermission) {
+		plans, err := reconcile.AskForPlan(ctx, p.planSocket(name), nil)
+		if errors.Is(err, reconcile.ErrNotRunning) || errors.Is(err, fs.ErrPermission) {
 			plans, err = own.PlanFiles(ctx, nil)
 		}
 		if err != nil {

@@ -8,7 +8,7 @@ import (
 
 	"etcpve/agents/guest/move"
 	ha "etcpve/agents/ha/node"
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/task"
 	ctreplicate "etcpve/agents/lxc/replicate"
 	ctverbs "etcpve/agents/lxc/verbs"

@@ -22,7 +22,6 @@ import (
 	"time"
 
 	"etcpve/cfs/cluster/home"
-	"etcpve/cfs/cluster/presence"
 	"etcpve/cfs/command"
 	"etcpve/cfs/consensus"
 	"etcpve/cfs/format/corosync"
@@ -91,7 +90,7 @@ type Cluster struct {
 	order    Order
 	ctx      context.Context // of Run
 	spread   *spread.Spreader
-	seen     *presence.Presence
+	seen     *presence
 	relay    *relay
 	pieces   pieces
 	joins    joinQueue
@@ -125,7 +124,7 @@ func New(config Config) (*Cluster, error) {
 	}
 	c := &Cluster{
 		config: config, log: config.Logger, began: config.Now().UnixNano(),
-		seen:  presence.New(config.Now),
+		seen:  newPresence(config.Now),
 		relay: newRelay(),
 		joins: newJoinQueue(), joinKey: sync.OnceValues(newJoinKey),
 		pieces:  pieces{parts: map[string][]byte{}},

@@ -1,9 +1,9 @@
 package format
 
 import (
-	"etcpve/cfs/format/hacheck"
 	"etcpve/cfs/format/resources"
 	harules "etcpve/cfs/format/resources/rules"
+	"etcpve/cfs/format/rules/hacheck"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/text"
 )

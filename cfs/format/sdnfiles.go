@@ -5,10 +5,10 @@ import (
 	"strings"
 	"time"
 
+	"etcpve/cfs/format/rules/tokenpolicy"
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/text"
-	"etcpve/cfs/format/tokenpolicy"
 	"etcpve/cfs/format/user"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing/fstest"
 
 	"etcpve/cfs/format"
-	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/rules/refs"
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/view"
 )

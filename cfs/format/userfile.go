@@ -5,8 +5,8 @@ import (
 	"io/fs"
 	"time"
 
+	"etcpve/cfs/format/rules/tokenpolicy"
 	"etcpve/cfs/format/text"
-	"etcpve/cfs/format/tokenpolicy"
 	"etcpve/cfs/format/user"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"etcpve/cfs/command"
 	"etcpve/cfs/format/kept"
-	"etcpve/cfs/format/nextid"
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/nextid"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"

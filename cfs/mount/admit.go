@@ -5,16 +5,15 @@ import (
 	"strings"
 
 	"etcpve/cfs/command"
-	"etcpve/cfs/format/quota"
+	"etcpve/cfs/format/rules/quota"
 	"etcpve/cfs/format/secret"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/mount/origin"
 	"etcpve/cfs/tree"
 )
 
 // proposeWrite is propose for new content. It keeps users out of the space that is reserved
 // for root, and encrypts the secrets in a task file before they reach the log and the history.
-func (m *rules) proposeWrite(cancel <-chan struct{}, c *command.Command, own origin.Origin) (tree.Result, error) {
+func (m *rules) proposeWrite(cancel <-chan struct{}, c *command.Command, own changeOrigin) (tree.Result, error) {
 	if m.entersReserve(c) {
 		return tree.Result{}, tree.ErrNoSpace
 	}
@@ -27,7 +26,7 @@ func (m *rules) proposeWrite(cancel <-chan struct{}, c *command.Command, own ori
 	}
 	sealed := *c // the writer goes on with its own content
 	sealed.Data = []byte(secret.SealTask(string(c.Data), key))
-	return m.propose(cancel, &sealed, origin.Collected) // the kernel knows another size
+	return m.propose(cancel, &sealed, originCollected) // the kernel knows another size
 }
 
 // entersReserve reports whether a user's write would grow the tree beyond the users' share.
@@ -50,7 +49,7 @@ func (m *rules) taskKey(cancel <-chan struct{}) ([]byte, error) {
 		}
 		c := &command.Command{ID: command.NewID(), Node: m.cfg.Node, Writer: m.cfg.Writer, Time: m.cfg.Now().Unix(),
 			Op: command.Write, Path: secret.KeyFile, Data: secret.NewKey(), Exclusive: !exists, Expect: e.Version}
-		_, err := m.propose(cancel, c, origin.Remote)
+		_, err := m.propose(cancel, c, originRemote)
 		now, _ := m.cfg.Tree.Lookup(secret.KeyFile)
 		if lostRace := errors.Is(err, tree.ErrExist) || errors.Is(err, tree.ErrConflict); err != nil && !(lostRace && len(now.Data) > 0) {
 			return nil, err

@@ -9,7 +9,6 @@ import (
 	"etcpve/cfs/layout"
 	"etcpve/cfs/mount/content"
 	"etcpve/cfs/mount/local"
-	"etcpve/cfs/mount/origin"
 	"etcpve/cfs/tree"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -42,7 +41,7 @@ func (m *Mount) Mkdir(cancel <-chan struct{}, in *fuse.MkdirIn, name string, out
 		return m.statusOf(err)
 	}
 	m.vacate(at)
-	r, err := m.propose(cancel, m.command(&in.InHeader, command.Mkdir, path), origin.Own)
+	r, err := m.propose(cancel, m.command(&in.InHeader, command.Mkdir, path), originOwn)
 	if err != nil {
 		return m.statusOf(err)
 	}
@@ -67,7 +66,7 @@ func (m *Mount) Mknod(cancel <-chan struct{}, in *fuse.MknodIn, name string, out
 	m.vacate(at)
 	c := m.command(&in.InHeader, command.Write, path)
 	c.Exclusive = true
-	r, err := m.propose(cancel, c, origin.Own)
+	r, err := m.propose(cancel, c, originOwn)
 	if err != nil {
 		return m.statusOf(err)
 	}
@@ -113,7 +112,7 @@ func (m *Mount) Unlink(cancel <-chan struct{}, in *fuse.InHeader, name string) f
 		return m.statusOf(err)
 	}
 	file, existed := m.cfg.Tree.Child(at.Parent, at.Name)
-	_, err = m.propose(cancel, m.command(in, command.Remove, path), origin.Own)
+	_, err = m.propose(cancel, m.command(in, command.Remove, path), originOwn)
 	if err == nil && existed {
 		m.removers.noteUnlink(path, file, in.Pid, m.cfg.Now())
 	}
@@ -147,7 +146,7 @@ func (m *Mount) Rmdir(cancel <-chan struct{}, in *fuse.InHeader, name string) fu
 		m.vacate(at, e.Inode)
 		m.dropClaims(e.Inode)
 	}
-	_, err = m.propose(cancel, m.command(in, command.Rmdir, path), origin.Own)
+	_, err = m.propose(cancel, m.command(in, command.Rmdir, path), originOwn)
 	return m.statusOf(err)
 }
 
@@ -243,7 +242,7 @@ func (m *Mount) moved(cancel <-chan struct{}, caller *fuse.InHeader, mv move) er
 				m.aside.put(mv, e, m.powerOf(mv.oldPath), m.cfg.Now())
 			}
 		}
-		if _, err := m.propose(cancel, c, origin.Own); !errors.Is(err, tree.ErrConflict) {
+		if _, err := m.propose(cancel, c, originOwn); !errors.Is(err, tree.ErrConflict) {
 			return err
 		}
 	}
@@ -357,7 +356,7 @@ func (m *Mount) setSize(cancel <-chan struct{}, in *fuse.SetAttrIn, n node) erro
 	}
 	c := m.command(&in.InHeader, command.Write, path)
 	c.Data = data
-	_, err = m.submit(cancel, c, origin.Collected, isJudged, false)
+	_, err = m.submit(cancel, c, originCollected, isJudged, false)
 	return err
 }
 
@@ -437,14 +436,14 @@ func (m *Mount) renewLock(cancel <-chan struct{}, in *fuse.SetAttrIn, lock tree.
 	if lease := atime.Unix(); lease > 0 && lease < int64(layout.LockLifetime/time.Second) && lease != c.Time {
 		c.Data, c.Expect = []byte{byte(lease)}, lock.Version
 	}
-	_, err := m.propose(cancel, c, origin.Own)
+	_, err := m.propose(cancel, c, originOwn)
 	return err
 }
 
 func (m *Mount) touch(cancel <-chan struct{}, caller *fuse.InHeader, path string, mtime time.Time) error {
 	c := m.command(caller, command.Touch, path)
 	c.Time = mtime.Unix()
-	_, err := m.propose(cancel, c, origin.Own)
+	_, err := m.propose(cancel, c, originOwn)
 	return err
 }
 
@@ -457,6 +456,6 @@ func (m *Mount) unlock(cancel <-chan struct{}, caller *fuse.InHeader, path strin
 	}
 	c := m.command(caller, command.Unlock, path)
 	c.Expect = version
-	_, err := m.propose(cancel, c, origin.Remote) // the kernel does not know that a directory went
+	_, err := m.propose(cancel, c, originRemote) // the kernel does not know that a directory went
 	return err
 }

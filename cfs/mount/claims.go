@@ -8,9 +8,8 @@ import (
 
 	"etcpve/cfs/command"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/mount/holder"
 	"etcpve/cfs/mount/local"
-	"etcpve/cfs/mount/origin"
+	"etcpve/cfs/mount/openers"
 	"etcpve/cfs/tree"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -80,7 +79,7 @@ func (c *claims) keep(list []tree.Claim) {
 func (m *Mount) claim(cancel <-chan struct{}, path string, caller *fuse.InHeader) (inode uint64, err error) {
 	c := m.command(caller, command.Write, path)
 	c.Exclusive, c.Time = true, tree.Claimed
-	r, err := m.propose(cancel, c, origin.Own)
+	r, err := m.propose(cancel, c, originOwn)
 	if err != nil {
 		return 0, err
 	}
@@ -108,7 +107,7 @@ func (m *Mount) disclaim(h *handle) {
 // changeClaim removes a claim or renews it, if nobody has meanwhile.
 func (m *Mount) changeClaim(op command.Op, c tree.Claim) {
 	m.propose(nil, &command.Command{ID: command.NewID(), Node: m.cfg.Node, Writer: m.cfg.Writer,
-		Time: m.cfg.Now().Unix(), Op: op, Path: c.Path, Expect: c.Version}, origin.Own)
+		Time: m.cfg.Now().Unix(), Op: op, Path: c.Path, Expect: c.Version}, originOwn)
 }
 
 // tendClaims renews what programs of this node have, and ends what nobody has any more.
@@ -145,5 +144,5 @@ func (m *Mount) saveClaimed(cancel <-chan struct{}, f *local.File, caller *fuse.
 // claimed finds the file that a program is making with a claim. It can use the name
 // before others see it.
 func (m *Mount) claimed(at local.Place, thread uint32) (*local.File, bool) {
-	return m.locals.Claimed(at, func(opener uint32) bool { return holder.IsOf(thread, opener) })
+	return m.locals.Claimed(at, func(opener uint32) bool { return openers.IsOf(thread, opener) })
 }

@@ -6,7 +6,6 @@ import (
 
 	"etcpve/cfs/command"
 	"etcpve/cfs/mount/content"
-	"etcpve/cfs/mount/origin"
 	"etcpve/cfs/tree"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -70,16 +69,16 @@ func (m *Mount) commit(cancel <-chan struct{}, h *handle, caller *fuse.InHeader)
 // originOf says what the kernel will know of the save of a handle. What it knows of a file
 // that goes by another number than the one that was written to, it must be told. The caller
 // holds the handle's lock.
-func (m *Mount) originOf(h *handle) origin.Origin {
+func (m *Mount) originOf(h *handle) changeOrigin {
 	switch {
 	case h.saved != written:
-		return origin.Collected
+		return originCollected
 	case h.inode == 0:
-		return origin.Made
+		return originMade
 	case h.node == m.number(h.inode):
-		return origin.Written
+		return originWritten
 	}
-	return origin.Collected
+	return originCollected
 }
 
 // prepare returns the command that saves a handle, or nil if there is nothing to

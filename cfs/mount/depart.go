@@ -9,9 +9,8 @@ import (
 
 	"etcpve/cfs/command"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/mount/holder"
 	"etcpve/cfs/mount/local"
-	"etcpve/cfs/mount/origin"
+	"etcpve/cfs/mount/openers"
 	"etcpve/cfs/tree"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -39,7 +38,7 @@ func (m *Mount) depart(cancel <-chan struct{}, caller *fuse.InHeader, e tree.Ent
 		}
 		c := m.command(caller, command.Write, mv.newPath)
 		c.Data, c.Time, c.Replace, c.Exclusive = e.Data, e.Mtime, true, mv.exclusive
-		if _, err := m.propose(cancel, c, origin.Own); err != nil {
+		if _, err := m.propose(cancel, c, originOwn); err != nil {
 			return err
 		}
 		m.locals.Leave(mv.from, d)
@@ -58,13 +57,13 @@ func (m *Mount) isBackup(mv move, thread uint32) bool {
 }
 
 func (m *Mount) isSaving(at local.Place, thread uint32) bool {
-	return m.locals.IsSaving(at, func(opener uint32) bool { return holder.IsOf(thread, opener) })
+	return m.locals.IsSaving(at, func(opener uint32) bool { return openers.IsOf(thread, opener) })
 }
 
 // isAway reports whether the file at a place has departed as a thread sees it.
 func (m *Mount) isAway(at local.Place, thread uint32) bool {
 	d, ok := m.locals.Departure(at)
-	return ok && (holder.IsOf(thread, d.By) || !d.Saving && !holder.IsAlive(d.By))
+	return ok && (openers.IsOf(thread, d.By) || !d.Saving && !openers.IsAlive(d.By))
 }
 
 // restore puts the old file back in force when the one that should take its name is
@@ -82,7 +81,7 @@ func (m *Mount) restore(at local.Place, refusal error) {
 	}
 	for _, c := range m.aside.take(at, m.cfg.Now()) {
 		c.ID, c.Node, c.Writer = command.NewID(), m.cfg.Node, m.cfg.Writer
-		m.propose(nil, c, origin.Remote)
+		m.propose(nil, c, originRemote)
 	}
 }
 
@@ -148,7 +147,7 @@ func (m *Mount) endDepartures() {
 	now := m.cfg.Now()
 	isDue := func(_ local.Place, d local.Departure) bool { return !now.Before(d.Due) }
 	for at, d := range m.locals.Departed(isDue) {
-		if d.Saving && !(holder.IsAlive(d.By) && m.isSaving(at, d.By)) {
+		if d.Saving && !(openers.IsAlive(d.By) && m.isSaving(at, d.By)) {
 			m.locals.Arrive(at)
 			m.queue.forgetName(at)
 		}
@@ -168,7 +167,7 @@ func (m *Mount) removeDeparted(which func(local.Place, local.Departure) bool) {
 			Time: m.cfg.Now().Unix(), Op: command.Remove, Path: d.Path, Expect: d.Version}
 		// A refusal means that somebody has changed the file meanwhile: it stays,
 		// and shows again. Without quorum it is tried again.
-		_, err := m.propose(nil, c, origin.Remote)
+		_, err := m.propose(nil, c, originRemote)
 		if m.statusOf(err) == 0 || !isTransient(err) {
 			m.locals.Arrive(at)
 			m.queue.forgetName(at)

@@ -9,11 +9,10 @@ import (
 	"etcpve/cfs/format/clusterlog"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/inventoryfile"
-	"etcpve/cfs/format/owned"
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/owned"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/mount/origin"
 	"etcpve/cfs/mount/virtual"
 	"etcpve/cfs/tree"
 )
@@ -24,7 +23,7 @@ func (m *rules) owned() owned.Tree {
 
 // proposeSave is proposeWrite for a writer who may not have read the current content. The facts that
 // belong to the product are kept in the same commit, so no agent ever acts on an outdated copy of them.
-func (m *rules) proposeSave(cancel <-chan struct{}, c *command.Command, own origin.Origin) (tree.Result, error) {
+func (m *rules) proposeSave(cancel <-chan struct{}, c *command.Command, own changeOrigin) (tree.Result, error) {
 	if e, _ := m.cfg.Tree.Lookup(c.Path); !c.Exclusive {
 		if err := m.checkChange(c.Path, c.UID, e.Data, c.Data); err != nil {
 			return tree.Result{}, err
@@ -46,7 +45,7 @@ func (m *rules) proposeSave(cancel <-chan struct{}, c *command.Command, own orig
 			save.Expect = e.Version
 		}
 		if m.keepFacts(cancel, &save, e.Data) {
-			own = origin.Collected // the kernel knows another size
+			own = originCollected // the kernel knows another size
 		}
 		r, err := m.proposeWrite(cancel, &save, own)
 		isOvertaken := errors.Is(err, tree.ErrConflict) || errors.Is(err, tree.ErrNotExist)

@@ -6,14 +6,13 @@ import (
 	"etcpve/cfs/command"
 	"etcpve/cfs/format/inventoryfile"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/mount/origin"
 	"etcpve/cfs/tree"
 )
 
 // createWithID sends the command that creates a guest's file, and gives the guest its ID in the same commit.
 // Where that is not possible, as beside a node that cannot read batches, the ID follows in the next one.
 // A tree without the directory of the records has no agents, and needs no IDs.
-func (t *trashing) createWithID(vmid uint32, own origin.Origin) (tree.Result, error) {
+func (t *trashing) createWithID(vmid uint32, own changeOrigin) (tree.Result, error) {
 	c := t.cause
 	if _, isInUse := t.cfg.Tree.Lookup(inventoryfile.Dir); !isInUse || t.bin().GuestID(vmid) != "" {
 		return t.send(t.cancel, c, own)

@@ -8,7 +8,7 @@ import (
 
 	"etcpve/cfs/command"
 	"etcpve/cfs/format/inventoryfile"
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )

@@ -6,8 +6,8 @@ import (
 	"etcpve/cfs/format/clusterlog"
 	"etcpve/cfs/format/rights"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/mount/holder"
 	"etcpve/cfs/mount/local"
+	"etcpve/cfs/mount/openers"
 	"etcpve/cfs/mount/review"
 	"etcpve/cfs/mount/virtual"
 	"etcpve/cfs/tree"
@@ -273,7 +273,7 @@ func (m *Mount) openVirtual(h *handle, name string, flags uint32) error {
 		return nil
 	}
 	content, err := view.Read(path, h.uid)
-	if name == virtual.RejectedName && h.uid != 0 && !holder.PowerOf(h.opener).IsIn(m.cfg.GID) {
+	if name == virtual.RejectedName && h.uid != 0 && !openers.PowerOf(h.opener).IsIn(m.cfg.GID) {
 		content = m.rejected.Own(h.uid)
 	}
 	h.data, h.shared = content, true

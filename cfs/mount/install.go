@@ -8,7 +8,6 @@ import (
 	"etcpve/cfs/command"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/mount/local"
-	"etcpve/cfs/mount/origin"
 	"etcpve/cfs/tree"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -45,10 +44,10 @@ func (m *Mount) install(cancel <-chan struct{}, caller *fuse.InHeader, f *local.
 	if err := m.judge().Save(mv.newPath, data, caller.Uid); err != nil {
 		return err
 	}
-	r, err := m.submit(cancel, c, origin.Own, isJudged, false)
+	r, err := m.submit(cancel, c, originOwn, isJudged, false)
 	for !bound && isJudged && errors.Is(err, tree.ErrConflict) {
 		c.ID, c.Expect = command.NewID(), 0
-		r, err = m.submit(cancel, c, origin.Own, isJudged, false)
+		r, err = m.submit(cancel, c, originOwn, isJudged, false)
 	}
 	for bound && (errors.Is(err, tree.ErrConflict) || errors.Is(err, tree.ErrExist)) {
 		before, wasNew := c.Expect, c.Exclusive
@@ -62,7 +61,7 @@ func (m *Mount) install(cancel <-chan struct{}, caller *fuse.InHeader, f *local.
 			return err // another guest has the VMID
 		}
 		c.ID = command.NewID() // another command: the answer to that one is known
-		r, err = m.submit(cancel, c, origin.Own, isJudged, false)
+		r, err = m.submit(cancel, c, originOwn, isJudged, false)
 	}
 	if err != nil {
 		return err

@@ -3,7 +3,6 @@ package mount
 import (
 	"etcpve/cfs/command"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/mount/origin"
 	"etcpve/cfs/mount/virtual"
 	"etcpve/cfs/tree"
 )
@@ -15,7 +14,7 @@ type Keeper interface {
 }
 
 // proposeKept has a command applied, accompanied by the keeper.
-func (m *rules) proposeKept(cancel <-chan struct{}, c *command.Command, own origin.Origin) (tree.Result, error) {
+func (m *rules) proposeKept(cancel <-chan struct{}, c *command.Command, own changeOrigin) (tree.Result, error) {
 	return m.withKeeper(c, func() (tree.Result, error) { return m.send(cancel, c, own) })
 }
 
@@ -39,7 +38,7 @@ func (m *Mount) ProposeOwn(c *command.Command) error {
 		return errNoQuorum
 	}
 	c.ID, c.Node, c.Writer, c.Time = command.NewID(), m.cfg.Node, m.cfg.Writer, m.cfg.Now().Unix()
-	r, err := m.order(nil, c, origin.Remote)
+	r, err := m.order(nil, c, originRemote)
 	if err == nil && c.Op == command.Write { // before the save that needs it, whatever else the kernel has yet to be told
 		m.device.Invalidate(m.number(r.Inode))
 	}

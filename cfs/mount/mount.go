@@ -32,17 +32,13 @@ import (
 	"etcpve/cfs/layout/txdir"
 	"etcpve/cfs/mount/bell"
 	"etcpve/cfs/mount/device"
-	"etcpve/cfs/mount/holder"
-	"etcpve/cfs/mount/known"
 	"etcpve/cfs/mount/listing"
 	"etcpve/cfs/mount/local"
-	"etcpve/cfs/mount/origin"
+	"etcpve/cfs/mount/openers"
 	"etcpve/cfs/mount/review"
 	"etcpve/cfs/mount/transaction"
-	"etcpve/cfs/mount/unread"
 	"etcpve/cfs/mount/users"
 	"etcpve/cfs/mount/virtual"
-	"etcpve/cfs/mount/watch"
 	"etcpve/cfs/status"
 	"etcpve/cfs/tree"
 
@@ -103,7 +99,7 @@ type Config struct {
 	Level      *slog.LevelVar // switched by writing .debug
 	Now        func() time.Time
 	requests   *log.Logger                       // is told of each request of the kernel, by tests
-	look       func(device uint64) watch.Watched // instead of watch.Look, by tests
+	look       func(device uint64) watchedInodes // instead of watch.Look, by tests
 
 	// For transactions; all may be missing.
 	Batches  func() error                                    // why not every node can read a batch
@@ -129,21 +125,21 @@ type Mount struct {
 	work   sync.WaitGroup // goroutines of the mount
 
 	handles  handles
-	unread   unread.Files
+	unread   unreadFiles
 	listings *listing.Table[fuse.DirEntry]
 	locals   *local.Store
 	names    *virtual.Names
-	known    known.Dirs
+	known    knownDirs
 	views    *virtual.Root
 	queue    queue
-	savers   holder.Recent
+	savers   openers.Recent
 	claims   claims
 	watchers watchers
 	aside    aside
 	makers   makers
 	daters   makers // the programs that have set the dates of entries
 	authors  authors
-	local    *origin.Proposals
+	local    *ownProposals
 	users    *users.Users
 	events   *virtual.Events
 
@@ -163,7 +159,7 @@ func New(cfg Config) (*Mount, error) {
 		done:          make(chan struct{}),
 		served:        make(chan struct{}),
 		broken:        make(chan error, 1),
-		local:         origin.New(),
+		local:         newOwnProposals(),
 		names:         virtual.NewNames(virtualIDs),
 		locals:        local.New(localIDs),
 		listings:      listing.New[fuse.DirEntry](),
@@ -263,7 +259,7 @@ func (m *Mount) command(caller *fuse.InHeader, op command.Op, path string) *comm
 }
 
 // order hands a command to the cluster and waits until it is applied here.
-func (m *Mount) order(cancel <-chan struct{}, c *command.Command, own origin.Origin) (tree.Result, error) {
+func (m *Mount) order(cancel <-chan struct{}, c *command.Command, own changeOrigin) (tree.Result, error) {
 	if !m.saves.TryRLock() {
 		return tree.Result{}, errClosing
 	}

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"etcpve/cfs/layout"
-	"etcpve/cfs/mount/holder"
+	"etcpve/cfs/mount/openers"
 	"etcpve/cfs/tree"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -41,7 +41,7 @@ func (k *makers) has(e tree.Entry, thread uint32) bool {
 	list := slices.Clone(k.list)
 	k.mu.Unlock()
 	return slices.ContainsFunc(list, func(one maker) bool {
-		return one.inode == e.Inode && one.version == e.Version && holder.IsOf(thread, one.thread)
+		return one.inode == e.Inode && one.version == e.Version && openers.IsOf(thread, one.thread)
 	})
 }
 

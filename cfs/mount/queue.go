@@ -8,14 +8,13 @@ import (
 	"etcpve/cfs/layout"
 	"etcpve/cfs/mount/bell"
 	"etcpve/cfs/mount/local"
-	"etcpve/cfs/mount/origin"
 	"etcpve/cfs/tree"
 )
 
 // news is one thing the kernel is to be told.
 type news struct {
 	change tree.Change
-	own    origin.Origin
+	own    changeOrigin
 	name   *local.Place // instead of a change: forget this name
 	told   func()       // called when that is done
 	inode  uint64       // instead of a change, if all: forget the attributes
@@ -114,7 +113,7 @@ func (q *queue) put(items ...news) {
 // mark counts the names that a change makes hot, and keeps what it removes for
 // the bell. The caller holds the lock.
 func (q *queue) mark(n news, by int) {
-	if n.name != nil || n.all || n.rings != nil || n.own != origin.Remote || n.change.Kind == tree.Modified || n.change.Kind == tree.Touched {
+	if n.name != nil || n.all || n.rings != nil || n.own != originRemote || n.change.Kind == tree.Modified || n.change.Kind == tree.Touched {
 		return
 	}
 	for _, at := range local.Places(n.change) {
@@ -244,13 +243,13 @@ func (q *queue) isKnown(at local.Place) bool {
 }
 
 // tellChange takes back what the kernel knew of attributes and rings the bell.
-func (q *queue) tellChange(c tree.Change, own origin.Origin) {
+func (q *queue) tellChange(c tree.Change, own changeOrigin) {
 	names := local.Places(c)
 	structural := c.Kind != tree.Modified && c.Kind != tree.Touched
-	if own == origin.Remote && structural {
+	if own == originRemote && structural {
 		q.bell.Flush()
 	}
-	if !(own == origin.Written && c.Kind == tree.Modified || own == origin.Made && c.Kind == tree.Created) {
+	if !(own == originWritten && c.Kind == tree.Modified || own == originMade && c.Kind == tree.Created) {
 		q.m.device.Invalidate(q.m.number(c.Inode))
 	}
 	q.toldVersion.Store(c.Version)
@@ -262,13 +261,13 @@ func (q *queue) tellChange(c tree.Change, own origin.Origin) {
 	if c.Kind == tree.Removed && c.Dir {
 		q.m.locals.DropDir(c.Inode)
 	}
-	if own >= origin.Collected {
+	if own >= originCollected {
 		c.Kind = tree.Modified
 		if !q.m.hasWatchers(c, bell.Of(c)) {
 			return
 		}
 	}
-	if own != origin.Own && slices.ContainsFunc(names, q.isKnown) {
+	if own != originOwn && slices.ContainsFunc(names, q.isKnown) {
 		q.ring(ringing{change: c, names: names, ring: bell.Of(c)})
 	}
 }

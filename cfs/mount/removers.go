@@ -6,11 +6,10 @@ import (
 	"time"
 
 	"etcpve/cfs/command"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/text"
-	"etcpve/cfs/format/trash"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/mount/holder"
-	"etcpve/cfs/mount/origin"
+	"etcpve/cfs/mount/openers"
 	"etcpve/cfs/tree"
 )
 
@@ -48,7 +47,7 @@ func (r *removers) noteCreate(path string, thread uint32) (replaced *tree.Entry)
 	if !ok {
 		return nil
 	}
-	by.rewriting = holder.IsOf(thread, by.thread)
+	by.rewriting = openers.IsOf(thread, by.thread)
 	r.of[path] = by
 	if !by.rewriting {
 		return nil
@@ -96,7 +95,7 @@ func (m *Mount) restoreReplaced(h *handle, refusal error) {
 	}
 	c := &command.Command{ID: command.NewID(), Node: m.cfg.Node, Writer: m.cfg.Writer, UID: h.uid,
 		Op: command.Write, Path: path, Data: old.Data, Time: old.Mtime, Exclusive: true}
-	if _, err := m.propose(nil, c, origin.Remote); err != nil {
+	if _, err := m.propose(nil, c, originRemote); err != nil {
 		m.cfg.Log.Error("cannot restore a file whose replacement was refused; it is in .history", "path", path, "err", err)
 	}
 }

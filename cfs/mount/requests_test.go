@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"etcpve/cfs/mount/local"
-	"etcpve/cfs/mount/watch"
 
 	"golang.org/x/sys/unix"
 )
@@ -55,11 +54,11 @@ func (r *rig) quiet() {
 // whoever does hears of them.
 func TestASaveThatNobodyWatchesRingsNoBell(t *testing.T) {
 	q := &requests{}
-	var found atomic.Pointer[watch.Watched]
-	found.Store(&watch.Watched{})
+	var found atomic.Pointer[watchedInodes]
+	found.Store(&watchedInodes{})
 	r := newRigWith(t, func(c *Config) {
 		c.requests = log.New(q, "", 0)
-		c.look = func(uint64) watch.Watched { return *found.Load() }
+		c.look = func(uint64) watchedInodes { return *found.Load() }
 	})
 	r.mkdirs("d")
 	r.write("d/first", "text") // before anybody has looked
@@ -72,13 +71,13 @@ func TestASaveThatNobodyWatchesRingsNoBell(t *testing.T) {
 	dir := r.m.number(mustLookup(t, r, "d"))
 	for _, c := range []struct {
 		name  string
-		found watch.Watched
+		found watchedInodes
 		rings bool
 	}{
-		{"nobody", watch.Watched{}, false},
-		{"somebody elsewhere", watch.Watched{dir + 1000: true}, false},
-		{"somebody new", watch.Watched{dir: true}, true},
-		{"somebody known", watch.Watched{dir: true}, true},
+		{"nobody", watchedInodes{}, false},
+		{"somebody elsewhere", watchedInodes{dir + 1000: true}, false},
+		{"somebody new", watchedInodes{dir: true}, true},
+		{"somebody known", watchedInodes{dir: true}, true},
 	} {
 		found.Store(&c.found)
 		r.quiet()
@@ -104,7 +103,7 @@ func TestASaveTakesFewRequests(t *testing.T) {
 		q := &requests{}
 		r := newRigWith(t, func(c *Config) {
 			c.requests = log.New(q, "", 0)
-			c.look = func(uint64) watch.Watched { return map[bool]watch.Watched{true: nil, false: {}}[isWatched] }
+			c.look = func(uint64) watchedInodes { return map[bool]watchedInodes{true: nil, false: {}}[isWatched] }
 		})
 		r.mkdirs("d")
 		r.m.watchers.find(0)
@@ -165,7 +164,7 @@ func waysToSave(t *testing.T, r *rig) []wayToSave {
 // TestAttributesAreTrueAfterEachSave compares what stat says, in the middle of and after saves
 // of which the kernel is not told, with what was saved.
 func TestAttributesAreTrueAfterEachSave(t *testing.T) {
-	r := newRigWith(t, func(c *Config) { c.look = func(uint64) watch.Watched { return watch.Watched{} } })
+	r := newRigWith(t, func(c *Config) { c.look = func(uint64) watchedInodes { return watchedInodes{} } })
 	r.mkdirs("d")
 	r.m.watchers.find(0)
 	check := func(round int, name string) {

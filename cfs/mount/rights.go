@@ -9,9 +9,8 @@ import (
 	"etcpve/cfs/format/rights"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/mount/holder"
 	"etcpve/cfs/mount/local"
-	"etcpve/cfs/mount/origin"
+	"etcpve/cfs/mount/openers"
 	"etcpve/cfs/mount/users"
 	"etcpve/cfs/mount/virtual"
 	"etcpve/cfs/tree"
@@ -38,7 +37,7 @@ func (m *Mount) may(in *fuse.InHeader, path string, want uint32) (isJudged bool,
 	case m.users.May(in.Uid, path)&want == want:
 		return true, nil
 	}
-	p := holder.PowerOf(in.Pid)
+	p := openers.PowerOf(in.Pid)
 	if p.WritesAll() || want == users.Read && (p.ReadsAll() || p.IsIn(m.cfg.GID)) {
 		return false, nil
 	}
@@ -79,7 +78,7 @@ func (m *Mount) mayCreate(cancel <-chan struct{}, in *fuse.InHeader, path string
 
 // mayArrange refuses users to make or remove what all nodes have: they change what files say.
 func (m *Mount) mayArrange(in *fuse.InHeader) error {
-	if in.Uid == 0 || holder.PowerOf(in.Pid).WritesAll() {
+	if in.Uid == 0 || openers.PowerOf(in.Pid).WritesAll() {
 		return nil
 	}
 	return users.ErrDenied
@@ -98,7 +97,7 @@ const onlyRootRenames = "only root may rename this file or create a backup file 
 // mayMove refuses a rename that is no part of a save of the caller's. It says whether what
 // is saved has to be judged.
 func (m *Mount) mayMove(caller *fuse.InHeader, mv move) (isJudged bool, err error) {
-	if caller.Uid == 0 || holder.PowerOf(caller.Pid).WritesAll() {
+	if caller.Uid == 0 || openers.PowerOf(caller.Pid).WritesAll() {
 		return false, nil
 	}
 	if err := m.mayTake(caller, mv.to); err != nil {
@@ -126,7 +125,7 @@ func (m *Mount) ask(cancel <-chan struct{}, uid uint32, q rights.Question) error
 
 // submit is propose for somebody who may be judged. Then the change counts only over what it
 // was judged by.
-func (m *Mount) submit(cancel <-chan struct{}, c *command.Command, own origin.Origin, isJudged, isAppend bool) (tree.Result, error) {
+func (m *Mount) submit(cancel <-chan struct{}, c *command.Command, own changeOrigin, isJudged, isAppend bool) (tree.Result, error) {
 	propose := m.proposeSave
 	if c.Expect != 0 && !isAppend { // the writer has named the version that it replaces
 		propose = m.proposeWrite

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"etcpve/cfs/command"
 	"etcpve/cfs/format/text"
-	"etcpve/cfs/mount/origin"
 	"etcpve/cfs/mount/review"
 	"etcpve/cfs/mount/virtual"
 	"etcpve/cfs/tree"
@@ -20,14 +19,14 @@ type rules struct {
 	vouched  review.Vouched
 	isStaged bool
 
-	send       func(cancel <-chan struct{}, c *command.Command, own origin.Origin) (tree.Result, error)
+	send       func(cancel <-chan struct{}, c *command.Command, own changeOrigin) (tree.Result, error)
 	invalidate func(inode uint64) // makes the kernel forget a file's attributes
 }
 
 // propose has a command applied and returns its result. While it waits, the
 // change counts as one that the local kernel makes itself if the kernel's own
 // view follows from the answer (see proposals).
-func (m *rules) propose(cancel <-chan struct{}, c *command.Command, own origin.Origin) (tree.Result, error) {
+func (m *rules) propose(cancel <-chan struct{}, c *command.Command, own changeOrigin) (tree.Result, error) {
 	if err := m.checkAllowed(c); err != nil {
 		return tree.Result{}, err
 	}

@@ -10,8 +10,8 @@ import (
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/mount/content"
-	"etcpve/cfs/mount/holder"
 	"etcpve/cfs/mount/local"
+	"etcpve/cfs/mount/openers"
 	"etcpve/cfs/mount/review"
 	"etcpve/cfs/mount/users"
 	"etcpve/cfs/mount/virtual"
@@ -273,7 +273,7 @@ func (m *Mount) Flush(cancel <-chan struct{}, in *fuse.FlushIn) fuse.Status {
 	if state == clean && !saving && inode == 0 {
 		return fuse.OK
 	}
-	at := holder.File{Device: m.place.Device, Inode: h.node, Others: m.handles.others(inode, h)}
+	at := openers.File{Device: m.place.Device, Inode: h.node, Others: m.handles.others(inode, h)}
 	isOpen := m.savers.Holds(h.opener, at)
 	if !isOpen {
 		// The kernel releases the handle some time later. If the process has opened the file

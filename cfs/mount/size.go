@@ -1,13 +1,11 @@
 package mount
 
-import "etcpve/cfs/mount/unread"
-
 // keepSize makes fstat report the size of what a reader has just opened, even if the file is saved meanwhile.
 func (m *Mount) keepSize(fh uint64, h *handle) {
 	if h.writable || h.file != nil || h.stream != nil {
 		return
 	}
-	m.unread.Add(fh, unread.File{Node: h.node, Thread: h.opener, Size: uint64(len(h.data)), Opened: m.cfg.Now()})
+	m.unread.Add(fh, unreadFile{Node: h.node, Thread: h.opener, Size: uint64(len(h.data)), Opened: m.cfg.Now()})
 	if h.isTree() && m.mayHaveCachedAnotherSize(h) {
 		m.device.Invalidate(h.node)
 	}

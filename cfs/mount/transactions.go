@@ -13,7 +13,6 @@ import (
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout/txdir"
 	"etcpve/cfs/mount/bell"
-	"etcpve/cfs/mount/origin"
 	"etcpve/cfs/mount/transaction"
 	"etcpve/cfs/mount/txfs"
 	"etcpve/cfs/mount/virtual"
@@ -21,7 +20,7 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/trash"
 )
 
 // Guards are the parts of a Config that read a tree or propose changes to it.
@@ -83,7 +82,7 @@ func (m *Mount) rulesOn(stage *tree.Stage) transaction.Rules {
 		Node: m.cfg.Node, Writer: m.cfg.Writer, Tree: stage.Tree, Now: m.cfg.Now, Proposer: g.Proposer, Protect: g.Protect, Keeper: g.Keeper,
 		History: m.cfg.History, Log: slog.New(slog.DiscardHandler), Audit: func(e clusterlog.Entry) { warnings = append(warnings, e) },
 	}}
-	r.send = func(_ <-chan struct{}, c *command.Command, _ origin.Origin) (tree.Result, error) {
+	r.send = func(_ <-chan struct{}, c *command.Command, _ changeOrigin) (tree.Result, error) {
 		result, err := g.Proposer.Propose(m.ctx, c)
 		if err == nil {
 			err = result.Err
@@ -94,11 +93,11 @@ func (m *Mount) rulesOn(stage *tree.Stage) transaction.Rules {
 		Apply: func(c *command.Command) (err error) {
 			switch {
 			case c.Op != command.Write:
-				_, err = r.propose(nil, c, origin.Remote)
+				_, err = r.propose(nil, c, originRemote)
 			case c.Expect != 0:
-				_, err = r.proposeWrite(nil, c, origin.Remote)
+				_, err = r.proposeWrite(nil, c, originRemote)
 			default:
-				_, err = r.proposeSave(nil, c, origin.Remote)
+				_, err = r.proposeSave(nil, c, originRemote)
 			}
 			return err
 		},
@@ -123,7 +122,7 @@ func (m *Mount) proposeBatch(c *command.Command, by transaction.Caller) (tree.Re
 		return tree.Result{}, errNoQuorum
 	}
 	c.ID, c.Writer, c.Time = command.NewID(), m.cfg.Writer, m.cfg.Now().Unix()
-	r, err := m.order(by.Cancel, c, origin.Remote)
+	r, err := m.order(by.Cancel, c, originRemote)
 	if err != nil {
 		return r, err
 	}

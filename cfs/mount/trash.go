@@ -11,12 +11,11 @@ import (
 	"etcpve/cfs/command"
 	"etcpve/cfs/format/clusterlog"
 	"etcpve/cfs/format/members"
-	"etcpve/cfs/format/quota"
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/quota"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/mount/origin"
 	"etcpve/cfs/mount/virtual"
 	"etcpve/cfs/tree"
 )
@@ -59,11 +58,11 @@ func (m *rules) guestChangeOf(c *command.Command) (change guestChange) {
 // proposeWithTrash has a command applied that removes or creates a guest's file. A guest is in the
 // trash before its file goes, and the VMID is cleared, or the guest's memberships are back, before
 // a file comes. So neither depends on an agent, and a crash between two commits loses nothing.
-func (m *rules) proposeWithTrash(cancel <-chan struct{}, c *command.Command, own origin.Origin, change guestChange) (tree.Result, error) {
+func (m *rules) proposeWithTrash(cancel <-chan struct{}, c *command.Command, own changeOrigin, change guestChange) (tree.Result, error) {
 	t := trashing{rules: m, cancel: cancel, cause: c}
 	restored, err := t.prepare(change)
 	if err == nil && restored != nil && m.keepFactsOfTrash(cancel, c, *restored) {
-		own = origin.Collected // the kernel knows another size
+		own = originCollected // the kernel knows another size
 	}
 	var r tree.Result
 	if err == nil && change.arrives.VMID != 0 && restored == nil {
@@ -211,7 +210,7 @@ const warningPriority = 4
 
 func (t *trashing) apply(c command.Command) error {
 	c.ID, c.Node, c.Writer, c.UID, c.Time = command.NewID(), t.cause.Node, t.cfg.Writer, t.cause.UID, t.cfg.Now().Unix()
-	_, err := t.proposeKept(t.cancel, &c, origin.Remote)
+	_, err := t.proposeKept(t.cancel, &c, originRemote)
 	if errors.Is(err, tree.ErrNotExist) {
 		return errors.Join(err, fs.ErrNotExist)
 	}

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"etcpve/cfs/format/clusterlog"
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"

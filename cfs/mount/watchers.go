@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"etcpve/cfs/mount/bell"
-	"etcpve/cfs/mount/watch"
 	"etcpve/cfs/tree"
 
 	"golang.org/x/sys/unix"
@@ -20,11 +19,11 @@ import (
 // them: who began to watch later has read the new content. Where somebody was found the
 // bell rings at once from then on.
 type watchers struct {
-	look func(device uint64) watch.Watched
+	look func(device uint64) watchedInodes
 	wake chan struct{} // has room for one: there is something to look for
 
 	mu    sync.Mutex    // guards what follows
-	known watch.Watched // nothing before the first look, or where looking is no use
+	known watchedInodes // nothing before the first look, or where looking is no use
 	saves []savedFile   // of which it is not known whether somebody watches
 	at    time.Time     // of the last look
 }
@@ -46,10 +45,10 @@ const (
 	lookAtOnce = 4096                   // saves that wait for one
 )
 
-func (w *watchers) init(look func(device uint64) watch.Watched) {
+func (w *watchers) init(look func(device uint64) watchedInodes) {
 	w.look, w.wake = look, make(chan struct{}, 1)
 	if look == nil {
-		w.look = watch.Look
+		w.look = findWatches
 	}
 }
 

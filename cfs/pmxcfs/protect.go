@@ -10,11 +10,11 @@ import (
 
 	"etcpve/cfs/command"
 	"etcpve/cfs/format"
-	"etcpve/cfs/format/attachment"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/attachment"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/tree"

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"etcpve/cfs/format/hacheck"
 	"etcpve/cfs/format/resources"
+	"etcpve/cfs/format/rules/hacheck"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"

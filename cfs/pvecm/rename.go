@@ -13,8 +13,8 @@ import (
 
 	"etcpve/cfs/cli"
 	"etcpve/cfs/cluster"
-	"etcpve/cfs/format/attachment"
 	"etcpve/cfs/format/corosync"
+	"etcpve/cfs/format/rules/attachment"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
 	"etcpve/cfs/layout/txdir"

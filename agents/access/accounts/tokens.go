@@ -10,7 +10,7 @@ import (
 
 	"etcpve/agents/access"
 	"etcpve/cfs/format/kept"
-	"etcpve/cfs/format/tokenpolicy"
+	"etcpve/cfs/format/rules/tokenpolicy"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/draft"

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"etcpve/agents/alerts/problem"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/reconcile"
-	"etcpve/agents/kit/replica"
 	"etcpve/agents/qemu/live/record"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )

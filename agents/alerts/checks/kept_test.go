@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/sample"
 	"etcpve/agents/storage"
 )

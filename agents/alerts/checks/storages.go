@@ -14,7 +14,6 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/zfsmodule"
 	"etcpve/agents/storage"
-	"etcpve/agents/storage/damage"
 	"etcpve/agents/storage/mounts"
 	"etcpve/agents/storage/zpoolstatus"
 	"etcpve/cfs/layout/treefile"
@@ -32,7 +31,7 @@ func (o Options) storages(_ context.Context, s *Snapshot) (all []problem.Finding
 		answers := s.Now.Sub(usage.Time) < staleSample
 		inactive := problem.Problem{Condition: problem.StorageInactive, Node: o.Node, Storage: c.ID}
 		name := fmt.Sprintf("Storage '%s' on node %s", c.ID, o.Node)
-		switch lost := damage.Of(status, c.ID); {
+		switch lost := storage.DamageOf(status, c.ID); {
 		case state == "inactive":
 			all = append(all, found(inactive, name+" is inactive"+reasonAbout(status, c.ID)))
 		case isSampling && !answers:
@@ -43,7 +42,7 @@ func (o Options) storages(_ context.Context, s *Snapshot) (all []problem.Finding
 			all = append(all, unknown(inactive))
 		}
 		path := problem.Problem{Condition: problem.StoragePathMissing, Node: o.Node, Storage: c.ID}
-		if lost := damage.Of(status, c.ID); strings.HasPrefix(lost, damage.PathMissing) {
+		if lost := storage.DamageOf(status, c.ID); strings.HasPrefix(lost, storage.PathMissing) {
 			all = append(all, found(path, name+": "+lost))
 		} else if c.Type == "iscsi" && state != "active" {
 			all = append(all, unknown(path))

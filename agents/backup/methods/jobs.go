@@ -15,7 +15,7 @@ import (
 	"etcpve/agents/backup/jobs"
 	"etcpve/agents/guest/view"
 	"etcpve/agents/kit/collection"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	cron "etcpve/agents/kit/jobs"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/definitions"

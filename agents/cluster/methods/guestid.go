@@ -3,7 +3,7 @@ package methods
 import (
 	"context"
 
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/view"

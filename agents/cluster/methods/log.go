@@ -13,7 +13,7 @@ import (
 
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/clusterlog"
-	"etcpve/cfs/format/quota"
+	"etcpve/cfs/format/rules/quota"
 	"etcpve/cfs/layout/treefile"
 )
 

@@ -15,7 +15,7 @@ import (
 	"etcpve/cfs/format/datacenter"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/guest"
-	"etcpve/cfs/format/nextid"
+	"etcpve/cfs/format/rules/nextid"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/settings"
 	"etcpve/cfs/format/view"

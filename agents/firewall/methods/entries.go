@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"etcpve/agents/kit/history"
+	"etcpve/agents/kit/guests/history"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/firewall"
 	"etcpve/cfs/format/lazyregexp"

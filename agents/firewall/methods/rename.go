@@ -9,7 +9,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/firewall"
-	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/rules/refs"
 	"etcpve/cfs/format/text"
 )
 

@@ -11,9 +11,9 @@ import (
 	"maps"
 	"path/filepath"
 
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/storage/image"
-	"etcpve/cfs/format/attachment"
+	"etcpve/cfs/format/rules/attachment"
 	"etcpve/cfs/layout/draft"
 	"etcpve/cfs/layout/treefile"
 )

@@ -16,10 +16,10 @@ import (
 
 	"etcpve/agents/guest/baseline"
 	"etcpve/agents/guest/guestkit"
+	"etcpve/agents/kit/guests/inventory"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/host"
-	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/reconcile"
-	"etcpve/agents/kit/replica"
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )

@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"

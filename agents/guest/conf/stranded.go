@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"etcpve/agents/guest/guestkit"
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/cfs/format/guest"
 )
 

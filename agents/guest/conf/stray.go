@@ -11,8 +11,8 @@ import (
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/holder"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/reconcile"
-	"etcpve/agents/kit/replica"
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"

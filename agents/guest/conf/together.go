@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"reflect"
 
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/cfs/layout/draft"
 	"etcpve/cfs/layout/treefile"
 	"etcpve/cfs/layout/txdir"

@@ -13,7 +13,7 @@ import (
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/wait"
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
 	"etcpve/cfs/layout/treefile"

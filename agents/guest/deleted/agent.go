@@ -1,7 +1,7 @@
 // Package deleted looks after the trash: it lists, restores, empties and expires its entries.
 //
 // The file system adds an entry when a guest's file is removed, and clears a VMID before a new
-// guest gets it (cfs/format/trash). This package does what may wait, and all that touches volumes.
+// guest gets it (cfs/format/rules/trash). This package does what may wait, and all that touches volumes.
 // It never frees a volume that a guest names or has open.
 package deleted
 
@@ -18,7 +18,7 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/members"
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"

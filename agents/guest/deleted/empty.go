@@ -10,7 +10,7 @@ import (
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/trash"
 )
 
 // emptyType is the type of the task that empties an entry.

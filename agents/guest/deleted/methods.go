@@ -17,9 +17,9 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/tasks"
-	"etcpve/cfs/format/trash"
 	"etcpve/cfs/layout/treefile"
 )
 

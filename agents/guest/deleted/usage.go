@@ -10,7 +10,7 @@ import (
 	"etcpve/agents/kit/audit"
 	"etcpve/agents/kit/notification"
 	"etcpve/agents/kit/reconcile"
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
 )

@@ -1,7 +1,7 @@
 package guestkit
 
 import (
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/cfs/format/guest"
 	"maps"
 	"slices"

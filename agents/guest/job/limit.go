@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"etcpve/agents/storage/bandwidth"
+	"etcpve/agents/storage"
 	"etcpve/cfs/format/datacenter"
 )
 
@@ -14,7 +14,7 @@ import (
 // storages, else that of the cluster. Tasks of guests are the administrator's, who may
 // lift a limit.
 func (j Job) Limit(ctx context.Context, operation string, volumes ...string) int64 {
-	q := bandwidth.Query{Operation: operation, Can: func(string, string) bool { return true }, Datacenter: j.clusterLimit(ctx), Of: j.storageLimit}
+	q := storage.BandwidthQuery{Operation: operation, Can: func(string, string) bool { return true }, Datacenter: j.clusterLimit(ctx), Of: j.storageLimit}
 	for _, volume := range volumes {
 		id, _, _ := strings.Cut(volume, ":")
 		q.Storages = append(q.Storages, id)

@@ -12,12 +12,12 @@ import (
 
 	"etcpve/agents/guest/baseline"
 	"etcpve/agents/guest/guestkit"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/contenttype"
 	"etcpve/cfs/format/guest"
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/upid"
 	"etcpve/cfs/layout"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )

@@ -9,7 +9,7 @@ import (
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/trash"
 )
 
 // ReleaseClaims returns TrashClaimed as the handler of task.Options.

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"etcpve/agents/guest/conf"
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"

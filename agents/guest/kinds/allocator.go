@@ -18,7 +18,7 @@ import (
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/tracker"
 	"etcpve/agents/guest/verbs"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/kit/wait"

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"maps"
 
-	versions "etcpve/agents/kit/history"
+	versions "etcpve/agents/kit/guests/history"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/sample"
 	"etcpve/cfs/layout"

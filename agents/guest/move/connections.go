@@ -4,8 +4,6 @@ import (
 	"context"
 	"slices"
 	"time"
-
-	"etcpve/agents/kit/conntrack"
 )
 
 // Limits of the copy of tracked connections, during which the guest stands still.
@@ -20,7 +18,7 @@ func (m *Move) SendConnections(ctx context.Context) {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, connectionsWait)
 	defer cancel()
-	entries, err := conntrack.Dump(m.VMID)
+	entries, err := dumpConnections(m.VMID)
 	for some := range slices.Chunk(entries, connectionsEach) {
 		if failure := m.Ask(ctx, Request{Ask: askConnections, Connections: some}); failure != nil {
 			err = failure

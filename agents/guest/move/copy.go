@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/sparse"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/storage"

@@ -12,10 +12,9 @@ import (
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/storage"
-	"etcpve/agents/storage/bandwidth"
 	"etcpve/cfs/format/contenttype"
 	"etcpve/cfs/format/datacenter"
 	"etcpve/cfs/format/guest"
@@ -289,7 +288,7 @@ func (j transfer) speeds(p *Plan) error {
 	}
 	cluster := datacenter.Parse(string(text))
 	p.network = cmp.Or(j.Text("migration_network"), cluster.Values("migration")["network"])
-	ask := bandwidth.Query{Operation: "migration", Can: func(string, string) bool { return true }}
+	ask := storage.BandwidthQuery{Operation: "migration", Can: func(string, string) bool { return true }}
 	ask.Datacenter = cluster.Get("bwlimit")
 	for _, c := range p.Cargo {
 		from, _, _ := strings.Cut(c.Volume, ":")

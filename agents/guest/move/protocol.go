@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 
-	"etcpve/agents/kit/conntrack"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/space"
@@ -56,8 +55,8 @@ type Request struct {
 
 	Channels int `json:",omitempty"` // that the sender offers for the state
 
-	Connections []conntrack.Entry `json:",omitempty"`
-	Sources     []string          `json:",omitempty"` // paths, volumes and bridges to look for
+	Connections []conntrackEntry `json:",omitempty"`
+	Sources     []string         `json:",omitempty"` // paths, volumes and bridges to look for
 }
 
 // offer is the volume of a request, as a storage is asked to take it.

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"etcpve/agents/guest/guestkit"
-	"etcpve/agents/kit/conntrack"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/kit/wait"
@@ -218,7 +217,7 @@ func (s *session) work(ctx context.Context, c *tunnel.Conn, q Request) (answer, 
 	case AskReady:
 		return answer{}, s.arrivals.Loaded(ctx, s.Job, q)
 	case askConnections:
-		return answer{}, conntrack.Restore(q.Connections)
+		return answer{}, restoreConnections(q.Connections)
 	case askMissing:
 		return answer{Missing: s.findMissing(ctx, q.Sources)}, nil
 	case askRoom:

@@ -9,8 +9,8 @@ import (
 
 	"etcpve/agents/guest/guestkit"
 	guestview "etcpve/agents/guest/view"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/pcilayout"
-	"etcpve/agents/kit/replica"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"etcpve/agents/guest/job"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"

@@ -16,7 +16,7 @@ import (
 	"etcpve/agents/guest/edit"
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/power"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/network/bridgeport"
 	"etcpve/agents/network/forwardpolicy"

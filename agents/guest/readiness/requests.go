@@ -10,10 +10,10 @@ import (
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/tracker"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/guest"
-	"etcpve/cfs/format/owned"
+	"etcpve/cfs/format/rules/owned"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/view"
 )

@@ -14,7 +14,7 @@ import (
 
 	"etcpve/agents/guest/edit"
 	"etcpve/agents/guest/job"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"

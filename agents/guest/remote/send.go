@@ -18,7 +18,7 @@ import (
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/verbs"
 	"etcpve/agents/kit/endpoint"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/websocket"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"

@@ -8,9 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/storage"
-	"etcpve/agents/storage/snapshotlist"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )
@@ -36,7 +35,7 @@ func (j volumes) Snapshot(ctx context.Context, v guest.Volume, name string) erro
 		return err
 	}
 	ctx = context.WithoutCancel(ctx)
-	if names, _ := snapshotlist.Names(ctx, j.Catalog, v.Volume); slices.Contains(names, name) { // "etcpve verify" finds what this misses
+	if names, _ := storage.SnapshotNames(ctx, j.Catalog, v.Volume); slices.Contains(names, name) { // "etcpve verify" finds what this misses
 		err = errors.Join(err, j.DeleteSnapshot(ctx, v, name))
 	}
 	return err
@@ -140,7 +139,7 @@ func (j runner) CanSnapshot(ctx context.Context, c *guest.Config) (bool, error) 
 // checkNameIsFree refuses a name that a snapshot of the volume has. The cleanup after a crash would delete that one.
 func (j runner) checkNameIsFree(ctx context.Context, v guest.Volume) error {
 	name := j.Text("snapname")
-	names, err := snapshotlist.Names(ctx, j.Catalog, v.Volume)
+	names, err := storage.SnapshotNames(ctx, j.Catalog, v.Volume)
 	if slices.Contains(names, name) {
 		return fmt.Errorf("%s: '%s' already has a snapshot '%s' that the guest's file does not list; choose another name", v.Key, v.Volume, name)
 	}

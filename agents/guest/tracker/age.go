@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strconv"
 
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/inventoryfile"
 	"etcpve/cfs/layout"

@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"etcpve/agents/guest/job"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 )

@@ -8,7 +8,7 @@ import (
 
 	"etcpve/agents/guest/identity"
 	"etcpve/agents/guest/job"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/view"
 )

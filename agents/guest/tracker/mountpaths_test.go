@@ -3,7 +3,7 @@ package tracker
 import (
 	"testing"
 
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 )

@@ -4,7 +4,7 @@ import (
 	"maps"
 
 	"etcpve/agents/guest/job"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/cfs/format/guest"
 )
 

@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"etcpve/agents/guest/guestkit"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/inventoryfile"
-	"etcpve/cfs/format/owned"
+	"etcpve/cfs/format/rules/owned"
 )
 
 // NextCheck returns when to look for the data for which a save was overruled; ok is false if there is

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/inventoryfile"
-	"etcpve/cfs/format/owned"
+	"etcpve/cfs/format/rules/owned"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )

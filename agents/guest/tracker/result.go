@@ -7,7 +7,7 @@ import (
 
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/job"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 )
 
 // HasSize reports whether the volume of a drive is known to be as large as its size= already.

@@ -1,6 +1,6 @@
 // Package tracker follows the volumes and addresses of a guest across saves by an editor.
 //
-// It compares a configuration with the guest's record (kit/inventory). A line that asks for a
+// It compares a configuration with the guest's record (kit/guests/inventory). A line that asks for a
 // volume or an address gets the one that its key had, and a volume that has left the file is listed
 // as unused. It never creates, resizes or deletes a volume: tasks do that.
 package tracker
@@ -18,7 +18,7 @@ import (
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/identity"
 	"etcpve/agents/guest/job"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/series"
 	"etcpve/cfs/format/guest"

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"etcpve/agents/guest/conf"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/host"
-	"etcpve/agents/kit/inventory"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"

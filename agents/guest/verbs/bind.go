@@ -5,7 +5,7 @@ import (
 
 	"etcpve/agents/guest/edit"
 	"etcpve/agents/guest/job"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/cfs/format/guest"
 )
 

@@ -11,11 +11,11 @@ import (
 	"etcpve/agents/guest/edit"
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/storage/series"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/tasks"
-	"etcpve/cfs/format/trash"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/treefile"
 )

@@ -10,7 +10,7 @@ import (
 	"etcpve/agents/guest/job"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/layout"
 )
 

@@ -9,9 +9,9 @@ import (
 	"etcpve/agents/guest/guestkit"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/resources"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
-	"etcpve/cfs/format/trash"
 	"etcpve/cfs/format/user"
 )
 

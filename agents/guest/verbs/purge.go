@@ -7,8 +7,8 @@ import (
 
 	"etcpve/agents/guest/job"
 	"etcpve/cfs/format"
-	"etcpve/cfs/format/attachment"
 	"etcpve/cfs/format/resources"
+	"etcpve/cfs/format/rules/attachment"
 )
 
 func (j Work) read(ctx context.Context, path string) (string, error) {

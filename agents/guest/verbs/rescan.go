@@ -10,10 +10,10 @@ import (
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
-	"etcpve/agents/kit/inventory"
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/inventory"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/cfs/format/guest"
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/trash"
 )
 
 // Rescan notes the sizes that volumes have, and lists as unused what belongs to

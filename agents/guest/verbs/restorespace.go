@@ -11,12 +11,12 @@ import (
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/wait"
 	"etcpve/agents/storage/capacity"
 	"etcpve/agents/storage/space"
 	"etcpve/cfs/format/guest"
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/trash"
 )
 
 const deleteFirstKey = "delete-first"

@@ -8,7 +8,7 @@ import (
 
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/tracker"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/cfs/format/guest"
 )
 

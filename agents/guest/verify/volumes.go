@@ -10,12 +10,11 @@ import (
 	"time"
 
 	"etcpve/agents/guest/guestkit"
-	"etcpve/agents/kit/inventory"
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/inventory"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/storage"
-	"etcpve/agents/storage/snapshotlist"
 	"etcpve/cfs/format/guest"
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/layout"
 )
 
@@ -97,7 +96,7 @@ func (c *check) checkVolume(ctx context.Context, g layout.Guest, mentions []inve
 }
 
 func (c *check) checkSnapshots(ctx context.Context, g layout.Guest, at storage.Located, mentions []inventory.Mention) error {
-	stored, err := snapshotlist.Names(ctx, c.Catalog, at.ID.String())
+	stored, err := storage.SnapshotNames(ctx, c.Catalog, at.ID.String())
 	if errors.Is(err, storage.ErrUnsupported) {
 		return nil
 	} else if err != nil {

@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"etcpve/agents/guest/conf"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	tree "etcpve/cfs/format/view"

@@ -6,7 +6,7 @@ import (
 
 	"etcpve/agents/ha"
 	"etcpve/agents/ha/schedule"
-	"etcpve/cfs/format/hacheck"
+	"etcpve/cfs/format/rules/hacheck"
 )
 
 // An order is one line of ha/crm_commands, taken apart.

@@ -8,7 +8,7 @@ import (
 	"testing/fstest"
 
 	"etcpve/agents/ha"
-	"etcpve/cfs/format/hacheck"
+	"etcpve/cfs/format/rules/hacheck"
 	"etcpve/cfs/format/view"
 )
 

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"etcpve/agents/ha"
-	"etcpve/cfs/format/hacheck"
 	"etcpve/cfs/format/resources"
+	"etcpve/cfs/format/rules/hacheck"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/draft"

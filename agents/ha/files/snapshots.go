@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"etcpve/agents/guest/guestkit"
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/schema"

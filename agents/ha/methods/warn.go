@@ -9,8 +9,8 @@ import (
 
 	"etcpve/agents/guest/placement"
 	"etcpve/agents/ha"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/method"
-	"etcpve/agents/kit/replica"
 	"etcpve/agents/kit/sample"
 	"etcpve/cfs/format/resources/rules"
 	"etcpve/cfs/format/view"

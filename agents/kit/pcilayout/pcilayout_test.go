@@ -5,10 +5,10 @@ import (
 	"path/filepath"
 	"testing"
 
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/pcilayout"
 	"etcpve/cfs/format/guest"
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/layout"
 )
 

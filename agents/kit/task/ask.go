@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/wait"
-	"etcpve/cfs/format/quota"
+	"etcpve/cfs/format/rules/quota"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
 	"etcpve/cfs/layout/treefile"

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/inventoryfile"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/tasks"
-	"etcpve/cfs/format/trash"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/treefile"

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"etcpve/agents/kit/history"
+	"etcpve/agents/kit/guests/history"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/upid"

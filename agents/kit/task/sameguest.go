@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"etcpve/agents/kit/history"
+	"etcpve/agents/kit/guests/history"
 	"etcpve/cfs/format/tasks"
 )
 

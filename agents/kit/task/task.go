@@ -33,7 +33,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"etcpve/agents/kit/host"
-	"etcpve/agents/kit/lastboot"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/tasks"
@@ -315,7 +314,7 @@ func claimant(id upid.UPID) host.Process {
 	return host.Process{PID: int(id.PID % (1 << pidBits)), Start: id.PStart}
 }
 
-func isClaimantAlive(id upid.UPID) bool { return lastboot.StillRuns(claimant(id), id.StartTime) }
+func isClaimantAlive(id upid.UPID) bool { return host.StillRuns(claimant(id), id.StartTime) }
 
 // number is that of the next task.
 func (a *Agent) number() uint32 {

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"sync"
 
-	"etcpve/cfs/format/quota"
+	"etcpve/cfs/format/rules/quota"
 )
 
 // tooMany starts the status of a request that is refused for a user's limits.

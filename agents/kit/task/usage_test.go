@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"etcpve/cfs/format/quota"
+	"etcpve/cfs/format/rules/quota"
 	"etcpve/cfs/format/upid"
 )
 

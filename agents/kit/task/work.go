@@ -16,7 +16,7 @@ import (
 	"etcpve/agents/kit/audit"
 	"etcpve/agents/kit/host"
 	"etcpve/cfs/format/clusterlog"
-	"etcpve/cfs/format/quota"
+	"etcpve/cfs/format/rules/quota"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/upid"
 	"etcpve/cfs/layout/draft"

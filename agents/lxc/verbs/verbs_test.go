@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"etcpve/agents/guest/conf"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/host"
-	"etcpve/agents/kit/inventory"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/lxc"
 	"etcpve/agents/lxc/create"

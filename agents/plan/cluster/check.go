@@ -7,8 +7,8 @@ import (
 
 	"etcpve/agents/plan"
 	"etcpve/cfs/format"
-	"etcpve/cfs/format/owned"
-	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/rules/owned"
+	"etcpve/cfs/format/rules/refs"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"

@@ -8,7 +8,7 @@ import (
 	"etcpve/agents/plan"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/holding"
-	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/rules/refs"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )

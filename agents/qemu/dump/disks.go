@@ -12,7 +12,7 @@ import (
 
 	"etcpve/agents/guest/tracker"
 	"etcpve/agents/kit/confine"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/pcilayout"
 	"etcpve/agents/qemu/live/fleece"
 	"etcpve/agents/qemu/live/storagedaemon"

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/qemu/live/hold"
 	"etcpve/agents/qemu/verbs/blockjob"
 	"etcpve/cfs/format/view"

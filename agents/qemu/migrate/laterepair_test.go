@@ -15,8 +15,8 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/agents/qemu/verbs"
 	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/tasks"
-	"etcpve/cfs/format/trash"
 	"etcpve/fixtures/system"
 )
 

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"etcpve/agents/kit/confine"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/host"
-	"etcpve/agents/kit/replica"
 	"etcpve/agents/qemu/archive/blockreader"
 	"etcpve/agents/qemu/archive/blockwriter"
 	"etcpve/agents/storage"

@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"etcpve/agents/guest/job"
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/qemu/archive/blockserver"
 	"etcpve/agents/qemu/live/bitmaps"
 	"etcpve/agents/qemu/live/fleece"

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"etcpve/agents/guest/job"
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/qemu/archive/blockserver"
 	"etcpve/agents/qemu/live/agentchannel"
 	"etcpve/agents/qemu/live/bitmaps"

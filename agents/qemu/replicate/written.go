@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"os"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/qemu/live/bitmaps"
 	"etcpve/agents/qemu/live/fleece"
 )

@@ -14,7 +14,7 @@ import (
 	"etcpve/agents/backup"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/power"
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/qemu/node"
 	"etcpve/agents/qemu/replicate"
 	"etcpve/agents/qemu/verbs/blockjob"

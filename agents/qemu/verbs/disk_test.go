@@ -13,7 +13,7 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/agents/qemu/verbs/blockjob"
 	"etcpve/agents/qemu/verbs/disks"
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/layout"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"etcpve/agents/backup"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/qemu/archive/vma/vmatest"
 	"etcpve/agents/storage/datastore/backend"
 	"etcpve/agents/storage/datastore/blob"

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"etcpve/agents/guest/tracker"
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/view"
 )
 

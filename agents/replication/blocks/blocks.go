@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 )
 
 const (

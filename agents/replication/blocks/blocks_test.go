@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/replication/blocks"
 )
 

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"io"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 )
 
 // A stream of changes is a series of records: one byte for the kind, then offset and length as

@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/replication/blocks"
 )
 

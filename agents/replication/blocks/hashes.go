@@ -7,7 +7,7 @@ import (
 	"io"
 	"os"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 )
 
 // HashLength is the length of a block's hash in bytes: the first half of its SHA-256, or zeros for a

@@ -8,7 +8,7 @@ import (
 	"io"
 	"os"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 )
 
 // This file lets a run skip what an interrupted one has sent. The target lists its journal as a series

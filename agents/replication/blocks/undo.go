@@ -4,7 +4,7 @@ import (
 	"context"
 	"io"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 )
 
 type undo func(offset, length int64) error

@@ -1,7 +1,7 @@
 package blocks
 
 import (
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 )
 
 // A ChangeSet is a Sink that remembers which blocks of a volume have changed, in one bit for each.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 )
 
 // MarkSuperseded marks those disks of a guest's old node whose writes were mirrored to a copy in sync.

@@ -13,12 +13,11 @@ import (
 	"time"
 
 	"etcpve/agents/kit/collection"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/method"
-	"etcpve/agents/kit/replica"
 	"etcpve/agents/replication"
 	"etcpve/agents/replication/drives"
 	"etcpve/agents/replication/remote"
-	"etcpve/agents/replication/wanted"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
@@ -365,7 +364,7 @@ func removedByTakeover(v *view.View, g layout.Guest, own replica.Copy) []string 
 	return drives.UseCopy(c, own, storages)
 }
 
-func describeCopy(v *view.View, g wanted.Guest, node string, live bool) method.Record {
+func describeCopy(v *view.View, g replication.Guest, node string, live bool) method.Record {
 	r := method.Record{"guest": g.VMID, "vmtype": string(g.Kind), "node": node, "state": "incomplete"}
 	kept := slices.Clone(g.Record.Kept[node])
 	var stranded []string

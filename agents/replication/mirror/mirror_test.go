@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 )
 
 // A volume keeps only what was flushed. Each flush waits for its result.

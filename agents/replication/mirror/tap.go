@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 )
 
 // Timeout is how long a write waits for the other node before the mirror fails.

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 )
 
 // The source sends records: a byte each for the kind and the disk, offset and length as big-endian

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/view"

@@ -12,11 +12,11 @@ import (
 	"sync"
 	"time"
 
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/reconcile"
-	"etcpve/agents/kit/replica"
 	"etcpve/agents/replication"
 	"etcpve/agents/replication/schedule"
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )

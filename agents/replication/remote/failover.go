@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"etcpve/agents/guest/conf"
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/task"
 )
 

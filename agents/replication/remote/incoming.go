@@ -12,8 +12,8 @@ import (
 
 	"etcpve/agents/guest/move"
 	"etcpve/agents/guest/remote"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/method"
-	"etcpve/agents/kit/replica"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/kit/websocket"
 	"etcpve/agents/replication"

@@ -12,8 +12,8 @@ import (
 
 	"etcpve/agents/guest/privilege"
 	"etcpve/agents/kit/collection"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/method"
-	"etcpve/agents/kit/replica"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/schema"

@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/host"
-	"etcpve/agents/kit/replica"
 	"etcpve/agents/replication/schedule"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/draft"

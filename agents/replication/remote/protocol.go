@@ -12,7 +12,7 @@ import (
 
 	"etcpve/agents/guest/remote"
 	"etcpve/agents/kit/endpoint"
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/kit/websocket"
 	"etcpve/cfs/format/schema"

@@ -13,10 +13,10 @@ import (
 
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/move"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/pcilayout"
-	"etcpve/agents/kit/replica"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/replication"
 	"etcpve/agents/replication/protocol"

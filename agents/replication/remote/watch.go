@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/wait"
 )
 

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/host"
-	"etcpve/agents/kit/replica"
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/copyage"
 	"etcpve/cfs/layout"

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/cfs/layout"
 )
 

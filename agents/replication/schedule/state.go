@@ -8,9 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/host"
-	"etcpve/agents/kit/lastboot"
-	"etcpve/agents/kit/replica"
 )
 
 func ownProcess() host.Process {
@@ -20,7 +19,7 @@ func ownProcess() host.Process {
 
 // IsRunning reports whether a process runs the job now.
 func (s State) IsRunning() bool {
-	return s.Process.PID != 0 && lastboot.StillRuns(s.Process, s.LastTry)
+	return s.Process.PID != 0 && host.StillRuns(s.Process, s.LastTry)
 }
 
 // Files keep each job's state and log in a file.

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"etcpve/agents/guest/guestkit"
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/replication/schedule"
 )
 

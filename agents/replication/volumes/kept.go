@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"etcpve/agents/guest/job"
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/replication/blocks"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/capacity"

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/storage"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/storage"
 )
 

@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"etcpve/agents/guest/job"
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/replication/blocks"
 	"etcpve/agents/replication/steps"
 	"etcpve/agents/storage"

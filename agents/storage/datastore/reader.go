@@ -13,10 +13,10 @@ import (
 	"strings"
 	"sync"
 
-	"etcpve/agents/kit/lru"
 	"etcpve/agents/storage/datastore/blob"
 	"etcpve/agents/storage/datastore/index"
 	"etcpve/agents/storage/datastore/manifest"
+	"etcpve/agents/storage/lru"
 )
 
 // A Reader reads the files of a snapshot, by the names they were written with.

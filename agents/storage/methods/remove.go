@@ -8,7 +8,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format"
-	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/rules/refs"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/user"
 )

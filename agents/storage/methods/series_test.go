@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/rest/resttest"
 	"etcpve/agents/storage"
 	deposit "etcpve/agents/storage/datastore"

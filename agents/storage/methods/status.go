@@ -11,7 +11,6 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/storage"
-	"etcpve/agents/storage/damage"
 	"etcpve/cfs/format/schema"
 )
 
@@ -54,8 +53,8 @@ func (d domain) status(ctx context.Context, c *method.Call) (any, error) {
 func (d domain) warn(c *method.Call, s *storage.Config, err error) {
 	if err != nil {
 		c.Warnf("%v", failure(s, err))
-	} else if text := damage.Of(reconcile.Read(d.Tree, "nodes/"+d.Node+"/"+storage.File), s.ID); text != "" {
-		c.Warnf("%s", damage.Line(s.ID, text).Value)
+	} else if text := storage.DamageOf(reconcile.Read(d.Tree, "nodes/"+d.Node+"/"+storage.File), s.ID); text != "" {
+		c.Warnf("%s", storage.DamageLine(s.ID, text).Value)
 	}
 }
 

@@ -16,8 +16,8 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"etcpve/agents/kit/lru"
 	"etcpve/agents/kit/spill"
+	"etcpve/agents/storage/lru"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"sync"
 
-	"etcpve/agents/kit/libzstd"
 	"etcpve/agents/kit/spill"
+	"etcpve/agents/storage/libzstd"
 )
 
 // A Writer compresses a stream. Each Write begins a new frame, so the caller decides which parts

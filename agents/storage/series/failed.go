@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"etcpve/agents/kit/inventory"
-	"etcpve/cfs/format/attachment"
+	"etcpve/agents/kit/guests/inventory"
+	"etcpve/cfs/format/rules/attachment"
 	"etcpve/cfs/layout/draft"
 	"etcpve/cfs/layout/treefile"
 )

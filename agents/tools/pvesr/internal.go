@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"strings"
 
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
-	"etcpve/agents/kit/replica"
 	"etcpve/agents/replication"
 	"etcpve/agents/replication/methods"
 	"etcpve/agents/replication/schedule"

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/replication"
 	"etcpve/agents/replication/remote"
 	"etcpve/cfs/cli/clitest"

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"etcpve/cfs/format/attachment"
 	"etcpve/cfs/format/copyage"
 	"etcpve/cfs/format/inherited"
+	"etcpve/cfs/format/rules/attachment"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
 )

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"etcpve/cfs/format/guest"
-	"etcpve/cfs/format/nextid"
+	"etcpve/cfs/format/rules/nextid"
 	"etcpve/cfs/layout"
 )
 

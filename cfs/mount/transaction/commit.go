@@ -12,7 +12,7 @@ import (
 	"syscall"
 
 	"etcpve/cfs/command"
-	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/rules/refs"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"

@@ -10,7 +10,7 @@ import (
 
 	"etcpve/cfs/command"
 	"etcpve/cfs/format/kept"
-	"etcpve/cfs/format/owned"
+	"etcpve/cfs/format/rules/owned"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"

@@ -8,8 +8,8 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/inventoryfile"
 	"etcpve/cfs/format/resources"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/text"
-	"etcpve/cfs/format/trash"
 	"etcpve/cfs/layout"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"etcpve/cfs/command"
 	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/text"
-	"etcpve/cfs/format/trash"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/tree"

@@ -14,8 +14,8 @@ import (
 
 	"etcpve/cfs/command"
 	"etcpve/cfs/format/rights"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/text"
-	"etcpve/cfs/format/trash"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout/txdir"
 	"etcpve/cfs/tree"

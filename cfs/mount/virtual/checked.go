@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"etcpve/cfs/format"
-	"etcpve/cfs/format/refs"
 	"etcpve/cfs/format/report"
+	"etcpve/cfs/format/rules/refs"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/tree"

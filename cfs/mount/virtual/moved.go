@@ -2,7 +2,7 @@ package virtual
 
 import (
 	"etcpve/cfs/format/report"
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )

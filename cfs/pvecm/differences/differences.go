@@ -20,7 +20,7 @@ import (
 	"etcpve/cfs/format/hostcheck"
 	"etcpve/cfs/format/nodecert"
 	"etcpve/cfs/format/pveproxy"
-	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/rules/refs"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/view"

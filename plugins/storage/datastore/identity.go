@@ -12,7 +12,6 @@ import (
 
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/datastore/local"
-	"etcpve/agents/storage/identity"
 	"etcpve/cfs/format/storageid"
 	"etcpve/plugins/storage/dir"
 )
@@ -23,7 +22,7 @@ var errMissing = errors.New("the datastore is missing")
 // checkIdentity fails with errMissing unless the directory holds a datastore that the storage may
 // use. It reports whether that one has an identity, and this node has recorded it and where it is.
 func checkIdentity(tree string, c *storage.Config) (isRecorded bool, err error) {
-	e, err := identity.Recorded(tree, pathOf(c))
+	e, err := storage.RecordedIdentity(tree, pathOf(c))
 	if err != nil {
 		return false, err
 	}
@@ -69,7 +68,7 @@ func (p Plugin) findOrCreate(ctx context.Context, c *storage.Config) error {
 	if err := ExpectExisting(ctx, p.Tree, func(saved *storage.Config) bool { return saved.ID == c.ID }); err != nil {
 		return errors.Join(missing, err)
 	}
-	if e, err := identity.Recorded(p.Tree, pathOf(c)); err != nil || isExpected(e, c) {
+	if e, err := storage.RecordedIdentity(p.Tree, pathOf(c)); err != nil || isExpected(e, c) {
 		_, missing = checkIdentity(p.Tree, c) // another process may just have created it
 		return cmp.Or(err, missing)
 	}
@@ -79,7 +78,7 @@ func (p Plugin) findOrCreate(ctx context.Context, c *storage.Config) error {
 // Initialize creates a datastore in the storage's directory unless there is one, and makes it one
 // of the storage's. Those on other disks stay valid.
 func (p Plugin) Initialize(ctx context.Context, c *storage.Config) error {
-	if _, err := identity.Edit(ctx, p.Tree, pathOf(c), ensureIdentity); err != nil { // so nothing is created without quorum
+	if _, err := storage.EditIdentity(ctx, p.Tree, pathOf(c), ensureIdentity); err != nil { // so nothing is created without quorum
 		return err
 	}
 	if err := activateDirectory(ctx, c, true); err != nil {
@@ -89,7 +88,7 @@ func (p Plugin) Initialize(ctx context.Context, c *storage.Config) error {
 		return err
 	}
 	if isOnRootFileSystem(pathOf(c)) {
-		if _, err := identity.Edit(ctx, p.Tree, pathOf(c), forgetMount); err != nil {
+		if _, err := storage.EditIdentity(ctx, p.Tree, pathOf(c), forgetMount); err != nil {
 			return err
 		}
 	}
@@ -129,7 +128,7 @@ func (p Plugin) accept(ctx context.Context, c *storage.Config) error {
 		return err
 	}
 	isMounted := !isOnRootFileSystem(pathOf(c))
-	e, err := identity.Edit(ctx, p.Tree, pathOf(c), func(e *storageid.Entry) {
+	e, err := storage.EditIdentity(ctx, p.Tree, pathOf(c), func(e *storageid.Entry) {
 		if found != "" {
 			e.Identities = appendOnce(e.Identities, found)
 		}

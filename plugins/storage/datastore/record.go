@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"etcpve/agents/storage"
-	"etcpve/agents/storage/identity"
 	"etcpve/cfs/format/storageid"
 	"etcpve/cfs/layout/draft"
 	"etcpve/cfs/layout/treefile"
@@ -48,7 +47,7 @@ func forgetUnlessSaved(ctx context.Context, tree string, c *storage.Config) erro
 	if err != nil || slices.ContainsFunc(saved, func(other *storage.Config) bool { return pathOf(other) == pathOf(c) }) {
 		return err
 	}
-	_, err = identity.Edit(ctx, tree, pathOf(c), func(e *storageid.Entry) { *e = storageid.Entry{} })
+	_, err = storage.EditIdentity(ctx, tree, pathOf(c), func(e *storageid.Entry) { *e = storageid.Entry{} })
 	return err
 }
 
@@ -77,7 +76,7 @@ func ExpectExisting(ctx context.Context, tree string, matters func(*storage.Conf
 		return err
 	}
 	for _, c := range saved {
-		if _, err := identity.Edit(ctx, tree, pathOf(c), func(e *storageid.Entry) { e.Hosts = appendOnce(e.Hosts, hostname()) }); err != nil {
+		if _, err := storage.EditIdentity(ctx, tree, pathOf(c), func(e *storageid.Entry) { e.Hosts = appendOnce(e.Hosts, hostname()) }); err != nil {
 			return err
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"sync"
 
 	"etcpve/agents/storage"
-	"etcpve/agents/storage/damage"
 	"etcpve/plugins/storage/target"
 )
 
@@ -84,7 +83,7 @@ func (p Plugin) Damage(ctx context.Context, c *storage.Config) (string, error) {
 	if len(missing) == 0 {
 		return "", err
 	}
-	return damage.PathMissing + ": no working iSCSI session with " + strings.Join(missing, ", "), err
+	return storage.PathMissing + ": no working iSCSI session with " + strings.Join(missing, ", "), err
 }
 
 func (p Plugin) hasFailed(s session) bool {

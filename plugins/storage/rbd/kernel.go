@@ -12,7 +12,6 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
-	"etcpve/agents/storage/hints"
 )
 
 // byKernel reports whether the images of a storage are to be devices of the node.
@@ -63,7 +62,7 @@ func (p Plugin) hasNamesake(c *storage.Config) bool {
 
 // ActivateVolume maps an image if the kernel is to reach it.
 func (p Plugin) ActivateVolume(ctx context.Context, c *storage.Config, v storage.Volume, snapshot string) error {
-	use := hints.From(ctx)
+	use := storage.HintsFrom(ctx)
 	if !byKernel(c) {
 		if use.EFIDisk {
 			p.preferWriteback(ctx, c, v)

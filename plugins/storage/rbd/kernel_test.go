@@ -9,7 +9,6 @@ import (
 
 	"etcpve/agents/kit/host/hosttest"
 	"etcpve/agents/storage"
-	"etcpve/agents/storage/hints"
 )
 
 func TestWhoNeedsADeviceGetsOneWithoutKRBD(t *testing.T) {
@@ -23,7 +22,7 @@ func TestWhoNeedsADeviceGetsOneWithoutKRBD(t *testing.T) {
 
 func TestTheKernelGetsABounceBufferForWindows(t *testing.T) {
 	p := New(hosttest.New(t, "$ rbd -n client.admin showmapped --format json\n> []\n$ rbd -n client.admin map rbd/vm-100-disk-0 --options rxbounce\n"), t.TempDir())
-	ctx := hints.With(t.Context(), hints.Use{Windows: true})
+	ctx := storage.WithHints(t.Context(), storage.Hints{Windows: true})
 	if err := p.ActivateVolume(ctx, &storage.Config{ID: "one", Type: "rbd", Devices: true}, storage.Volume{File: "vm-100-disk-0"}, ""); err != nil {
 		t.Error(err)
 	}

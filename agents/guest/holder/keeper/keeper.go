@@ -23,7 +23,7 @@ import (
 	"etcpve/agents/guest/holder"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/tracker"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/resources"

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"etcpve/agents/guest/power"
-	"etcpve/agents/kit/history"
+	"etcpve/agents/kit/guests/history"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/layout"

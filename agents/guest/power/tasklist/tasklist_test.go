@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"etcpve/agents/guest/power"
-	"etcpve/agents/kit/history"
+	"etcpve/agents/kit/guests/history"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/layout"
 )

@@ -14,7 +14,7 @@ import (
 	"uuid"
 
 	"etcpve/agents/kit/lock"
-	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/rules/refs"
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/sdn/staged"
 	"etcpve/cfs/format/view"

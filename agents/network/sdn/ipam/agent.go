@@ -15,8 +15,8 @@ import (
 
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/holding"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/sdn"
-	"etcpve/cfs/format/trash"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )

@@ -13,7 +13,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/network/sdn/apply"
 	"etcpve/cfs/format"
-	"etcpve/cfs/format/refs"
+	"etcpve/cfs/format/rules/refs"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/view"

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"etcpve/agents/kit/replica"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/cfs/format/schema"
 )

@@ -14,7 +14,6 @@ import (
 
 	"etcpve/agents/guest/identity"
 	"etcpve/agents/qemu/machine/cmdline"
-	"etcpve/agents/qemu/machine/pcibus"
 	"etcpve/agents/qemu/machine/throttle"
 	"etcpve/agents/qemu/prepare/cloudinit"
 	"etcpve/cfs/format/guest"
@@ -324,7 +323,7 @@ func (p *planner) unplugDisk(key string, o cmdline.Options) {
 
 // fixed reports whether a device lies where nothing comes or goes.
 func (p *planner) fixed(key string) bool {
-	at, ok := pcibus.Of(key)
+	at, ok := cmdline.PCISlotOf(key)
 	return ok && at.Bus == 0 && p.running["arch"] == "aarch64"
 }
 

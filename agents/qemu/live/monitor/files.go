@@ -15,7 +15,7 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/machine/cmdline"
-	"etcpve/agents/storage/cephconf"
+	"etcpve/agents/storage"
 )
 
 // A confined QEMU cannot open files that it was not started with. So the files of a blockdev-add
@@ -136,7 +136,7 @@ func (m *Monitor) pass(ctx context.Context, f file) (err error) {
 	if f.node["driver"] == "rbd" {
 		private := m.besideSocket(cmdline.PrivateExt)
 		if _, e := os.Stat(private); e == nil && f.node["conf"] != nil {
-			f.node["conf"], err = cephconf.Copy(fmt.Sprint(f.node["conf"]), fmt.Sprint(f.node["user"]), private)
+			f.node["conf"], err = storage.CopyCephConfig(fmt.Sprint(f.node["conf"]), fmt.Sprint(f.node["user"]), private)
 		}
 		return err
 	}

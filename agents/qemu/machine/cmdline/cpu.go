@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"etcpve/agents/qemu/machine/config"
-	"etcpve/agents/qemu/machine/cpumodel"
 	"etcpve/agents/qemu/machine/qdev"
 )
 
@@ -38,7 +37,7 @@ func (b *builder) cpu() error {
 	if err != nil {
 		return err
 	}
-	if b.config["bios"] == "ovmf" && cpumodel.Is32Bit(c.Model) {
+	if b.config["bios"] == "ovmf" && is32Bit(c.Model) {
 		return config.Errorf("cpu", "%s is a 32-bit CPU model, but UEFI needs 64 bits", c.Model)
 	}
 	for _, w := range c.Warnings {
@@ -48,16 +47,16 @@ func (b *builder) cpu() error {
 	return nil
 }
 
-func (b *builder) cpuModel() (cpumodel.CPU, error) {
+func (b *builder) cpuModel() (cpuOption, error) {
 	o, err := b.config.Options("cpu", "cputype")
 	if err != nil {
-		return cpumodel.CPU{}, err
+		return cpuOption{}, err
 	}
 	models := map[string]map[string]string{}
 	for name, m := range b.host.Models {
 		models[name] = m
 	}
-	c, err := cpumodel.Of(cpumodel.Request{
+	c, err := cpuOptionOf(cpuRequest{
 		Options: o, Models: models, ARM: b.machine.ARM, KVM: b.kvm(), NoKVM: !b.config.Bool("kvm", true),
 		Windows: b.config.Windows(), OSType: b.config["ostype"], UEFI: b.config["bios"] == "ovmf", GPU: b.config.GraphicsCard(), Vendor: b.host.CPUVendor,
 		QEMU: b.host.QEMU.AtLeast, Machine: b.machine, Legacy: b.isLegacy(),

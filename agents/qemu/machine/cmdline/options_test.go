@@ -64,7 +64,7 @@ var actsElsewhere = map[string]string{
 	"agent.freeze-fs":           "agents/qemu/live/agentchannel/freeze.go",
 	"agent.fstrim_cloned_disks": "agents/qemu/live/agentchannel/requests.go",
 	"agent.sync-time-on-resume": "agents/qemu/live/agentchannel/requests.go",
-	"cpu.reported-model":        "agents/qemu/machine/cpumodel/cpumodel.go", // of a custom model
+	"cpu.reported-model":        "agents/qemu/machine/cmdline/cpumodel.go", // of a custom model
 	"tpmstate0.format":          "agents/storage/drive.go",
 	"cicustom":                  "agents/qemu/prepare/cloudinit/cloudinit.go",
 	"ipconfig0":                 "agents/qemu/prepare/cloudinit/network.go",

@@ -4,14 +4,13 @@ import (
 	"fmt"
 
 	"etcpve/agents/qemu/machine/config"
-	"etcpve/agents/qemu/machine/pcibus"
 	"etcpve/agents/qemu/machine/qdev"
 )
 
 // pci returns the bus and addr properties of a device, adding the bridge the
 // bus needs.
 func (b *builder) pci(id string) ([]any, error) {
-	at, ok := pcibus.Of(id)
+	at, ok := PCISlotOf(id)
 	if !ok {
 		return nil, config.Errorf(id, "QEMU's machine has no PCI slot for this device")
 	}
@@ -24,7 +23,7 @@ func (b *builder) pci(id string) ([]any, error) {
 }
 
 // slotOptions names a slot. The first bus of an aarch64 machine is PCI Express.
-func (b *builder) slotOptions(at pcibus.Slot) []any {
+func (b *builder) slotOptions(at PCISlot) []any {
 	bus := at.String()
 	if b.machine.ARM && at.Bus == 0 {
 		bus = "pcie.0"
@@ -38,7 +37,7 @@ func (b *builder) addBridge(n int) error {
 		return nil
 	}
 	b.buses[n] = true
-	id := pcibus.Slot{Bus: n}.String()
+	id := PCISlot{Bus: n}.String()
 	place := id
 	if n == 2 && b.hasLegacyIGD() { // QEMU needs 00:1f.0 for an LPC bridge
 		place = "pci.2-igd"
@@ -88,7 +87,7 @@ func (b *builder) q35Devices() {
 	b.add(qdev.New("i82801b11-bridge", "id", "pcidmi", "bus", "pcie.0", "addr", "0x1e"))
 	for n := range buses {
 		b.buses[n] = true
-		b.add(qdev.New("pci-bridge", "id", pcibus.Slot{Bus: n}.String(), "bus", "pcidmi",
+		b.add(qdev.New("pci-bridge", "id", PCISlot{Bus: n}.String(), "bus", "pcidmi",
 			"addr", fmt.Sprintf("0x%x", n+1), "chassis_nr", firstChassis+n))
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
-	"etcpve/agents/kit/inventory"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/inventoryfile"
 	"etcpve/cfs/format/view"

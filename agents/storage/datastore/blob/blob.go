@@ -15,7 +15,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"etcpve/agents/kit/libzstd"
+	"etcpve/agents/storage/libzstd"
 )
 
 // MaxSize is the most that a blob or chunk holds, in bytes of content.

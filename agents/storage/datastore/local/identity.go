@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"etcpve/agents/storage/identity"
+	"etcpve/agents/storage"
 )
 
 // identityFile has one line that tells a datastore from others that appear at the same path.
@@ -20,7 +20,7 @@ func Identity(dir string) (string, error) {
 	if _, err := Open(dir, ""); err != nil {
 		return "", err
 	}
-	return identity.InFile(filepath.Join(dir, identityFile))
+	return storage.IdentityInFile(filepath.Join(dir, identityFile))
 }
 
 // SetIdentity gives the datastore in a directory its identity.

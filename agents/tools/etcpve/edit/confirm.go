@@ -10,8 +10,8 @@ import (
 	"etcpve/agents/plan"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/guest"
-	"etcpve/cfs/format/owned"
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/owned"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )

@@ -16,7 +16,7 @@ import (
 
 	"etcpve/agents/plan"
 	"etcpve/cfs/format"
-	"etcpve/cfs/format/merge"
+	"etcpve/cfs/format/rules/merge"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/draft"
 )

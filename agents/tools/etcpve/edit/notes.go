@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"etcpve/cfs/format/merge"
+	"etcpve/cfs/format/rules/merge"
 	"etcpve/cfs/format/text"
 )
 

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"etcpve/cfs/format/trash"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )

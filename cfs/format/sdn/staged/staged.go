@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"etcpve/cfs/format"
-	"etcpve/cfs/format/refs"
 	"etcpve/cfs/format/report"
+	"etcpve/cfs/format/rules/refs"
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/view"
