@@ -164,8 +164,11 @@ func TestANameThatAnotherMachineHasIsNotRenewed(t *testing.T) {
 	if a.cluster.mayGossip("n3", c.cluster.announcement()) {
 		t.Error("the machine that had the name counts as online")
 	}
-	if !a.cluster.mayGossip("n3", d.cluster.announcement()) || !a.cluster.mayGossip("n3", []byte{2}) {
-		t.Error("the machine that has the name, or one of an older release, does not count as online")
+	if !a.cluster.mayGossip("n3", d.cluster.announcement()) {
+		t.Error("the machine that has the name does not count as online")
+	}
+	if a.cluster.mayGossip("n3", []byte{2}) {
+		t.Error("a machine that announces no key counts as online")
 	}
 }
 

@@ -64,22 +64,21 @@ type Inbox interface {
 
 // Config of a Cluster.
 type Config struct {
-	Node       string
-	ID         uint32 // of this node, as consensus knows it
-	Home       home.Home
-	Port       uint16 // 0: Port
-	Timing     membership.Timing
-	Fresh      bool                                             // the node is in a cluster, but its log is empty
-	Witness    bool                                             // the node only votes: nobody has it mounted
-	Local      bool                                             // the node is in local mode, and in no cluster meanwhile
-	Password   func(ctx context.Context, password string) error // says whether it is that of root here
-	HasBatches func() (bool, error)                             // whether the log has one; may be nil
-	Restart    Restart
-	Tree       *tree.Tree
-	Store      *status.Store
-	Log        *status.Log
-	Now        func() time.Time
-	Logger     *slog.Logger
+	Node     string
+	ID       uint32 // of this node, as consensus knows it
+	Home     home.Home
+	Port     uint16 // 0: Port
+	Timing   membership.Timing
+	Fresh    bool                                             // the node is in a cluster, but its log is empty
+	Witness  bool                                             // the node only votes: nobody has it mounted
+	Local    bool                                             // the node is in local mode, and in no cluster meanwhile
+	Password func(ctx context.Context, password string) error // says whether it is that of root here
+	Restart  Restart
+	Tree     *tree.Tree
+	Store    *status.Store
+	Log      *status.Log
+	Now      func() time.Time
+	Logger   *slog.Logger
 }
 
 // Cluster is a node's part in its cluster; a lone node has one that rests.
@@ -111,9 +110,8 @@ type Cluster struct {
 	definition corosync.Definition
 	peers      *peer.Peers
 	gossip     *membership.Gossip
-	formats    map[string]int // the newest format of commands that each member reads; never modified
-	trouble    string         // why not all links of this node are used
-	diverged   []string       // the nodes that run in another group and cannot be taken over; never modified
+	trouble    string   // why not all links of this node are used
+	diverged   []string // the nodes that run in another group and cannot be taken over; never modified
 }
 
 // New prepares the part of a node, which knows the definition from its home if
@@ -144,7 +142,7 @@ func New(config Config) (*Cluster, error) {
 	if _, named := d.Node(config.Node); !named && len(d.Nodes) > 0 {
 		c.removed.Store(true) // see Recognize
 	}
-	c.definition, c.formats = d, config.Home.Formats()
+	c.definition = d
 	c.chart(d)
 	return c, nil
 }
@@ -322,14 +320,12 @@ func (c *Cluster) follow(ctx context.Context, s *seat, failed <-chan error) erro
 			c.closeIdleStreams(s.peers)
 		case <-c.edited:
 			c.adopt()
-			c.noteFormats(s.gossip)
 		}
 	}
 }
 
 // mark notes who answers, forgets what the dead said and asks those that have come.
 func (c *Cluster) mark(gossip *membership.Gossip) {
-	c.noteFormats(gossip)
 	came, gone := c.seen.Update(gossip.Members())
 	for _, node := range gone {
 		c.log.Warn("node is not responding", "node", node)

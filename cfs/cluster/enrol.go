@@ -70,7 +70,7 @@ func (e enrolment) Enroll(ctx context.Context, r join.Request) (id uint32, defin
 	if n.Key == "" { // it is not on its way
 		return e.enter(ctx, n, r.Force)
 	}
-	if err := errors.Join(e.checkReadsLog(r), e.checkGuests(r)); err != nil {
+	if err := errors.Join(checkReadsLog(r), e.checkGuests(r)); err != nil {
 		return 0, nil, err
 	}
 	if old, known := e.Definition().Node(n.Name); known && old.Key == n.Key { // it has had its turn
@@ -81,6 +81,14 @@ func (e enrolment) Enroll(ctx context.Context, r join.Request) (id uint32, defin
 		return err
 	})
 	return id, definition, err
+}
+
+// checkReadsLog refuses a new node that would stop at a batch in the log, perhaps after it has got a vote.
+func checkReadsLog(r join.Request) error {
+	if r.LogFormat < command.BatchFormat {
+		return fmt.Errorf("node %s runs a version that cannot read this cluster's log (format %d); upgrade it before it joins", r.Node, command.BatchFormat)
+	}
+	return nil
 }
 
 // errUnchanged ends an edit of the definition without a save.

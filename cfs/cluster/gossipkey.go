@@ -5,8 +5,6 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"fmt"
-	"slices"
-	"strings"
 
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/layout"
@@ -43,13 +41,7 @@ func (c *Cluster) followGossipKey(ctx context.Context, gossip *membership.Gossip
 }
 
 // A GossipKeyReview checks one save of layout.GossipKey.
-type GossipKeyReview struct {
-	cluster *Cluster
-	size    int
-}
-
-// ReviewGossipKey returns the check for one save.
-func (c *Cluster) ReviewGossipKey() *GossipKeyReview { return &GossipKeyReview{cluster: c} }
+type GossipKeyReview struct{ size int }
 
 // Write takes the next part of the file.
 func (r *GossipKeyReview) Write(part []byte) []text.Error {
@@ -57,24 +49,10 @@ func (r *GossipKeyReview) Write(part []byte) []text.Error {
 	return nil
 }
 
-// End refuses a key that is too short, or that would make online nodes appear offline.
+// End refuses a key that is too short.
 func (r *GossipKeyReview) End() (refused, warnings []text.Error) {
 	if r.size < minGossipKeyLen {
 		return []text.Error{{File: layout.GossipKey, Message: fmt.Sprintf("has %d bytes, but needs at least %d random bytes", r.size, minGossipKeyLen)}}, nil
 	}
-	gossip := r.cluster.speaker()
-	if gossip == nil {
-		return nil, nil
-	}
-	var older []string
-	for node, announced := range gossip.Announced() {
-		if !hasFeature(announced, featureGossipKey) {
-			older = append(older, node)
-		}
-	}
-	if len(older) == 0 {
-		return nil, nil
-	}
-	slices.Sort(older)
-	return []text.Error{{File: layout.GossipKey, Message: "needs a newer release of etcpve on every node: upgrade " + strings.Join(older, ", ")}}, nil
+	return nil, nil
 }

@@ -12,7 +12,7 @@ import (
 	"etcpve/cfs/membership"
 )
 
-// gossipAs runs only the gossip of a stopped node, as an older release would: with the cluster secret as its key.
+// gossipAs runs only the gossip of a stopped node, with the cluster secret as its key and without a protocol number.
 func gossipAs(m *machine) *membership.Gossip {
 	m.t.Helper()
 	secret, err := m.home().Secret()
@@ -21,7 +21,7 @@ func gossipAs(m *machine) *membership.Gossip {
 	}
 	g, err := membership.Start(membership.Config{
 		Node: m.name, Listen: []netip.AddrPort{m.gossipAddress()}, Key: secret, Timing: membership.LAN(), Log: slog.New(slog.DiscardHandler),
-		Announce: m.cluster.announcement()[:1+announcedKeyLen], Allowed: func(string, []byte) bool { return true },
+		Announce: m.cluster.announcement()[:1+announcedKeyLen+1], Allowed: func(string, []byte) bool { return true },
 	}, carrier{m.cluster})
 	if err != nil {
 		m.t.Fatal(err)
@@ -66,10 +66,9 @@ func TestANewNodeLearnsTheGossipKey(t *testing.T) {
 	d.eventually("seeing n1 and n2", d.seesOnline(3))
 }
 
-func TestAGossipKeyIsRefusedIfShortOrUnknownToANode(t *testing.T) {
-	a, b := two(t)
+func TestAShortGossipKeyIsRefused(t *testing.T) {
 	refusal := func(size int) string {
-		r := a.cluster.ReviewGossipKey()
+		var r GossipKeyReview
 		r.Write(make([]byte, size))
 		refused, _ := r.End()
 		return fmt.Sprint(refused)
@@ -80,9 +79,6 @@ func TestAGossipKeyIsRefusedIfShortOrUnknownToANode(t *testing.T) {
 	if got := refusal(5); !strings.Contains(got, "has 5 bytes") {
 		t.Errorf("a short key: got %s, want its size", got)
 	}
-	b.stop()
-	gossipAs(b)
-	a.eventually("refusing a key", func() bool { return strings.Contains(refusal(minGossipKeyLen), "upgrade n2") })
 }
 
 func TestTheRollHasTheAnnouncedProtocols(t *testing.T) {

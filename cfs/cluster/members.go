@@ -175,10 +175,6 @@ func (c *Cluster) requestRenewal(ctx context.Context, peers *peer.Peers) (done b
 			if leaderless++; leaderless > mostVoters(d) {
 				return false, leaderlessEvery
 			}
-		case !errors.Is(err, peer.ErrUnreachable): // an older version, which may be the leader
-			if call(ctx, peers, n.Name, kindFresh, nil) == nil {
-				return true, 0
-			}
 		}
 	}
 	return false, freshEvery

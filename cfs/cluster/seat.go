@@ -209,12 +209,12 @@ func (c *Cluster) startGossip(a netip.Addr, key []byte) (*membership.Gossip, err
 // announcedKeyLen is how many characters of the sum of its key a node announces.
 const announcedKeyLen = 16
 
-// featureGossipKey is the bit that a node announces if it reads layout.GossipKey.
+// featureGossipKey says that a node reads layout.GossipKey. Release 2027.1.8 refuses that file unless all nodes say so.
 const featureGossipKey = 1
 
 // announcement returns what the others learn when this node arrives: the newest format of commands
-// that it reads, the start of the sum of its key, a byte of features, and its protocol number. Older
-// releases announce less, and ignore what they do not know.
+// that it reads, the start of the sum of its key, a byte of features, and its protocol number. Release
+// 2027.1.8 announces no protocol number, and switches transactions off unless all nodes announce the format.
 func (c *Cluster) announcement() []byte {
 	announced := []byte{command.NewestFormat}
 	if cert, err := c.config.Home.Certificate(); err == nil {
@@ -222,10 +222,6 @@ func (c *Cluster) announcement() []byte {
 		announced = append(announced, featureGossipKey, members.Protocol)
 	}
 	return announced
-}
-
-func hasFeature(announced []byte, feature byte) bool {
-	return len(announced) > 1+announcedKeyLen && announced[1+announcedKeyLen]&feature != 0
 }
 
 // announcedProtocol returns the protocol number in an announcement, and 0 if it has none.
@@ -240,5 +236,5 @@ func announcedProtocol(announced []byte) int {
 // mayGossip reports whether a machine is a member, and not one that had a member's name before.
 func (c *Cluster) mayGossip(node string, announced []byte) bool {
 	_, member := c.Definition().Node(node)
-	return member && (len(announced) <= announcedKeyLen || c.hasKey(node, string(announced[1:1+announcedKeyLen])))
+	return member && len(announced) > announcedKeyLen && c.hasKey(node, string(announced[1:1+announcedKeyLen]))
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // createWithID sends the command that creates a guest's file, and gives the guest its ID in the same commit.
-// Where that is not possible, as beside a node that cannot read batches, the ID follows in the next one.
+// Where that is not possible, as in a full tree, the ID follows in the next one.
 // A tree without the directory of the records has no agents, and needs no IDs.
 func (t *trashing) createWithID(vmid uint32, own changeOrigin) (tree.Result, error) {
 	c := t.cause
@@ -41,8 +41,7 @@ func (t *trashing) creationBatch(vmid uint32) *command.Command {
 	file := cmp.Or(c.To, c.Path)
 	_, exists := t.cfg.Tree.Lookup(file)
 	_, wasGuest := layout.GuestOf(c.Path)
-	isUnsupported := t.cfg.Batches != nil && t.cfg.Batches() != nil
-	if isRenumbered := wasGuest && c.Op == command.Rename; t.isStaged || isUnsupported || exists || isRenumbered {
+	if isRenumbered := wasGuest && c.Op == command.Rename; t.isStaged || exists || isRenumbered {
 		return nil
 	}
 	old, _ := t.cfg.Tree.Lookup(path)

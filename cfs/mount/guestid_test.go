@@ -1,7 +1,6 @@
 package mount
 
 import (
-	"errors"
 	"os"
 	"slices"
 	"testing"
@@ -44,19 +43,6 @@ func TestAGuestGetsItsIDWithItsFile(t *testing.T) {
 		}
 		seen = append(seen, r.guestID(vmid))
 		eventually(t, "the record is in the mount", func() bool { _, err := os.Stat(r.path(inventoryfile.Path(vmid))); return err == nil })
-	}
-}
-
-func TestAGuestGetsItsIDBesideAnOlderNode(t *testing.T) {
-	r := newRigWith(t, func(c *Config) { c.Batches = func() error { return errors.New("n2 is too old") } })
-	r.mkdirs(inventoryfile.Dir)
-	r.onCommit = func(c *command.Command) {
-		if c.Op == command.Batch {
-			t.Error("a batch was sent to a node that cannot read it")
-		}
-	}
-	if r.write(trashedPath, trashedVM); r.guestID(100) == "" {
-		t.Error("the guest has no ID")
 	}
 }
 

@@ -101,8 +101,7 @@ type Config struct {
 	requests   *log.Logger                       // is told of each request of the kernel, by tests
 	look       func(device uint64) watchedInodes // instead of watch.Look, by tests
 
-	// For transactions; all may be missing.
-	Batches  func() error                                    // why not every node can read a batch
+	// For transactions; both may be missing.
 	GuardsOn func(stage *tree.Tree, p Proposer) Guards       // Proposer, Protect and Keeper for a stage
 	Policy   func(context.Context, transaction.Review) error // why a transaction is refused
 }

@@ -32,12 +32,8 @@ type Guards struct {
 
 // newTransactions returns the transactions of this node.
 func (m *Mount) newTransactions() *transaction.Store {
-	supported := m.cfg.Batches
-	if supported == nil {
-		supported = func() error { return nil }
-	}
 	return transaction.NewStore(transaction.Config{
-		Node: m.cfg.Node, Dir: m.cfg.Dir, Tree: m.cfg.Tree, Now: m.cfg.Now, IsVirtual: m.views.Has, Supported: supported,
+		Node: m.cfg.Node, Dir: m.cfg.Dir, Tree: m.cfg.Tree, Now: m.cfg.Now, IsVirtual: m.views.Has,
 		Syntax: func(from, path string, content []byte) []text.Error {
 			if from != "" {
 				return m.judge().Rename(from, path, content)

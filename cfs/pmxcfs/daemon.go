@@ -176,7 +176,7 @@ func (d *daemon) startMount(ctx context.Context, writer uint32, level *slog.Leve
 	moves := &guestMoves{Proposer: d.node, tree: d.tree, history: past{d.db}, isOnline: d.isOnline, offline: &sync.Map{}}
 	d.mount, err = mount.New(mount.Config{
 		Dir: d.o.mount, Node: d.o.node, Writer: writer, IsFounder: writer == firstID, GID: group(d.log), Tree: d.tree, Locks: d.locks, Cluster: d.members,
-		Proposer: moves, Batches: d.cluster.CheckBatches, GuardsOn: d.guardsOn(ctx, *moves, keeper),
+		Proposer: moves, GuardsOn: d.guardsOn(ctx, *moves, keeper),
 		Check: d.check, Protect: protector{d, d.tree}.protect, ProtectOld: protector{d, d.tree}.refuseEmptying,
 		Labels: guest.Labels, Veil: mount.Veil{Hide: redact.Hide, Reveal: redact.Reveal}, Room: d.db.Room, Busy: d.busy,
 		History: past{d.db}, Status: d.status, ClusterLog: d.clusterLog, Audit: d.record, Bell: executable,

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"etcpve/cfs/layout/txdir"
 	"etcpve/cfs/pvecm"
 	"etcpve/fixtures/loopback"
 )
@@ -124,4 +125,18 @@ func checkEditOfLocalMode(t *testing.T, file, original, edited string) {
 	}
 	n.restart()
 	expect("standalone", edited)
+}
+
+func TestAPreparedNodeLeavesTransactionsOn(t *testing.T) {
+	n := newNode(t)
+	n.start()
+	n.ask("updatecerts", "--silent", "--mount", n.dir, "--node", "n1")
+	n.ask("create", "lab", "--link0", loopback.Address(1).String())
+	n.ask("addnode", "n2", "--votes", "0", "--link0", loopback.Address(2).String())
+	err := txdir.Atomically(t.Context(), n.dir, "", func(tree string) error {
+		return os.WriteFile(filepath.Join(tree, "notes"), []byte("text\n"), 0o600)
+	})
+	if err != nil || !n.exists("notes") {
+		t.Errorf("a transaction after pvecm addnode: got %v, want it committed", err)
+	}
 }

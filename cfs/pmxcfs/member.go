@@ -121,9 +121,8 @@ func (d *daemon) prepareCluster(id uint32, member bool) (err error) {
 	d.cluster, err = cluster.New(cluster.Config{
 		Node: d.o.node, ID: id, Home: d.home(), Timing: membership.LAN(), Fresh: member && d.db.Recovered().Base == 0,
 		Tree: d.tree, Store: d.status, Log: d.clusterLog, Now: time.Now, Logger: d.log, Witness: d.o.witness, Local: d.o.local,
-		HasBatches: d.db.HasBatches,
-		Password:   func(ctx context.Context, password string) error { return join.CheckPassword(ctx, "root", password) },
-		Restart:    cluster.Restart{Empty: func() { d.failed(errRejoin) }, AsSingleNode: d.restartAlone},
+		Password: func(ctx context.Context, password string) error { return join.CheckPassword(ctx, "root", password) },
+		Restart:  cluster.Restart{Empty: func() { d.failed(errRejoin) }, AsSingleNode: d.restartAlone},
 	})
 	if err == nil {
 		d.status.OnSet(d.cluster.Tell)
@@ -188,7 +187,7 @@ func (d *daemon) check(path string) review.Checker {
 	}
 	c := format.NewChecker(path).In(files)
 	if path == layout.GossipKey {
-		return both{c, d.cluster.ReviewGossipKey()}
+		return both{c, &cluster.GossipKeyReview{}}
 	}
 	if path != corosync.File || d.o.local {
 		return c

@@ -89,7 +89,7 @@ func expected(_ context.Context, c *cli.Call) error {
 
 // recheck has the daemon find out whether its node was removed a moment ago.
 func (d *daemon) recheck() {
-	_ = d.ask("recheck", nil, nil) // an older daemon does not know it; any other failure shows at the next request
+	_ = d.ask("recheck", nil, nil) // a failure shows at the next request
 }
 
 // rejoin has a node that was left with another history take that of the majority.

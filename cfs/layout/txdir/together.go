@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"syscall"
 
 	"etcpve/cfs/layout/treefile"
@@ -19,7 +18,7 @@ var MethodLinks = []string{".history", ".members"}
 
 // Atomically makes the changes of a built-in method one commit, or none. It calls edit with a directory
 // that stands for the tree, and calls it again after a conflict. The message is for the history, and may
-// be empty. The error is an ErrUnsupported where there are no such commits, as during an upgrade.
+// be empty. The error is an ErrUnsupported where there are no such commits, as for a caller other than root.
 func Atomically(ctx context.Context, tree, message string, edit func(tree string) error) error {
 	for {
 		dir, err := beginMethod(tree, message)
@@ -48,17 +47,7 @@ func beginMethod(tree, message string) (dir string, err error) {
 	if errors.Is(err, fs.ErrPermission) {
 		return "", fmt.Errorf("%w: only root can open one", ErrUnsupported)
 	}
-	if err != nil {
-		return "", err
-	}
-	if _, err := os.Readlink(filepath.Join(dir, MethodLinks[0])); err != nil {
-		Discard(dir)
-		if treefile.IsDisconnected(err) {
-			return "", err
-		}
-		return "", fmt.Errorf("%w: pmxcfs is older than this program", ErrUnsupported)
-	}
-	return dir, nil
+	return dir, err
 }
 
 // LacksRoom reports whether a commit was refused for its size, or for that of the tree.
@@ -66,7 +55,7 @@ func LacksRoom(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EFBIG)
 }
 
-// Together is Atomically for changes that must also be made during an upgrade and in a full tree, such as
+// Together is Atomically for changes that must also be made without root and in a full tree, such as
 // those that make room. There edit gets the tree itself, so its saves must be safe in their order.
 func Together(ctx context.Context, tree, message string, edit func(tree string) error) error {
 	err := Atomically(ctx, tree, message, edit)

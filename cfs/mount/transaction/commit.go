@@ -92,10 +92,8 @@ func (t *Transaction) Commit(ctx context.Context, by Caller) (index uint64, err 
 
 // Check returns why a commit would be refused now, a reason on each line.
 func (t *Transaction) Check(ctx context.Context, by Caller) []byte {
-	s, err := t.store.newStaging(by)
-	if err == nil {
-		err = t.newCommit(by).stage(ctx, s)
-	}
+	s := t.store.newStaging(by)
+	err := t.newCommit(by).stage(ctx, s)
 	if batch := s.batch(); err == nil && (batch.BatchSize() > command.MaxBatch || len(batch.Marshal()) > command.MaxSize) {
 		err = errTooBig
 	}
@@ -210,10 +208,9 @@ type staging struct {
 	now             int64
 }
 
-func (s *Store) newStaging(by Caller) (*staging, error) {
+func (s *Store) newStaging(by Caller) *staging {
 	stage := s.Tree.Stage()
-	st := &staging{Stage: stage, rules: s.Rules(stage), by: by, now: s.Now().Unix()}
-	return st, refuse(syscall.EOPNOTSUPP, reasonsOf(s.Supported())...)
+	return &staging{Stage: stage, rules: s.Rules(stage), by: by, now: s.Now().Unix()}
 }
 
 // apply carries edits out, and returns all that the rules refuse.
@@ -285,10 +282,8 @@ var errTooBig = refuse(syscall.EFBIG, text.Error{Message: fmt.Sprintf("the commi
 // the reason for a refusal always comes from build.
 func (s *Store) propose(by Caller, build func(*staging) error) (index uint64, err error) {
 	for range maxAttempts {
-		stage, err := s.newStaging(by)
-		if err == nil {
-			err = build(stage)
-		}
+		stage := s.newStaging(by)
+		err := build(stage)
 		batch := stage.batch()
 		if err != nil || len(batch.Steps) == 0 {
 			return 0, err

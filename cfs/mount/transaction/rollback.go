@@ -124,11 +124,8 @@ func (r *rollback) dropUnauthorized(by Caller) (denied []text.Error, err error) 
 
 // question tries the whole rollback on a stage of its own, to learn which rights it would return.
 func (r *rollback) question(by Caller) (q rights.Rollback, err error) {
-	trial, err := r.newStaging(by)
-	if err == nil {
-		_, _, err = r.carryOut(trial)
-	}
-	if err != nil {
+	trial := r.newStaging(by)
+	if _, _, err := r.carryOut(trial); err != nil {
 		return q, err
 	}
 	q.Users, q.Deleted = contentOf(trial.Lookup(user.File)), contentOf(trial.Lookup(kept.AccessFile))

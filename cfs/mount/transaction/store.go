@@ -59,7 +59,6 @@ type Config struct {
 
 	IsVirtual func(name string) bool // whether a name in the root is no file of the tree
 	IsOffline func(node string) bool // whether a member of the cluster does not answer
-	Supported func() error           // why the cluster cannot take a batch
 	// Syntax returns what is wrong with a file's content. from is its old path if only that changes.
 	Syntax  func(from, path string, content []byte) []text.Error
 	Rules   func(*tree.Stage) Rules
@@ -94,9 +93,6 @@ func (s *Store) Begin(name string) (*Transaction, error) {
 	if !txdir.IsName(name) {
 		return nil, syscall.EINVAL
 	}
-	if s.Supported() != nil {
-		return nil, syscall.EOPNOTSUPP
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -112,8 +108,8 @@ func (s *Store) Begin(name string) (*Transaction, error) {
 
 // Obstacle returns why no transaction can be opened now, or nil.
 func (s *Store) Obstacle() error {
-	if err := s.Supported(); err != nil || len(s.Names()) < MaxOpen {
-		return err
+	if len(s.Names()) < MaxOpen {
+		return nil
 	}
 	return fmt.Errorf("this node has reached its limit of %d open transactions; discard some with 'rmdir %s/NAME'", MaxOpen, txdir.Dir)
 }

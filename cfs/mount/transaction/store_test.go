@@ -15,8 +15,8 @@ import (
 
 func newTestStore(now *time.Time, warnings *[]string) *Store {
 	return NewStore(Config{Node: "n1", Tree: tree.New(), Now: func() time.Time { return *now },
-		IsVirtual: func(string) bool { return false }, Supported: func() error { return nil },
-		Warn: func(message string) { *warnings = append(*warnings, message) }})
+		IsVirtual: func(string) bool { return false },
+		Warn:      func(message string) { *warnings = append(*warnings, message) }})
 }
 
 func must[T any](value T, err error) T {
