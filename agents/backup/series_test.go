@@ -179,9 +179,8 @@ func TestABackupThatDidNotBootDisplacesNoOtherAfterARenumbering(t *testing.T) {
 		{ID: "vzdump-lxc-300-2020_01_01-00_00_00.tar", VMID: 300, Created: 1577836800, Series: name},
 		{ID: "vzdump-lxc-300-2020_01_02-00_00_00.tar", VMID: 300, Created: 1577923200, Series: name},
 	}
-	s.must(inventory.Update(t.Context(), s.Tree, 100, func(r *inventory.Record) {
-		r.Backups = inventory.Backups{Continues: name, Unbootable: []int64{backups[1].Created}}
-	}))
+	s.must(inventory.Update(t.Context(), s.Tree, 100, func(r *inventory.Record) { r.Backups.Continues = name }))
+	s.must(series.Failure{VMID: 300, Created: backups[1].Created}.Record(t.Context(), s.Tree))
 	got, err := prune.MarksIn(s.Tree, backups, storage.Retention{"keep-last": 1}, "", 300)
 	if err != nil || len(got) != 2 || got[0].Mark != storage.Keep {
 		t.Errorf("got %+v and %v, want the older backup kept", got, err)

@@ -9,7 +9,6 @@ import (
 
 // StatusFormat is the format of both status files in which an unchanged status is not written again:
 // the file's modification time replaces its timestamp. Files without a number have format 1.
-// An LRM always names the format that it knows. The master names it, and so permits its use, when all LRMs do.
 const StatusFormat = 2
 
 // ManagerStatus is the content of ha/manager_status: what the master decided,

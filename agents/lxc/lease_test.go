@@ -101,7 +101,7 @@ func TestALeaseOutlivesItsClient(t *testing.T) {
 		return fmt.Sprintf(`{"Format":2,"Route":{"Address":%q},"Ends":%q,"MAC":%q}`, address, time.Now().Add(left).Format(time.RFC3339), mac)
 	}
 	first, _ := host.Proc.Find(os.Getpid())
-	for file, want := range map[string]string{stored("own", time.Hour): address, address: address, stored("own", -time.Hour): "", stored("other", time.Hour): ""} {
+	for file, want := range map[string]string{stored("own", time.Hour): address, stored("own", -time.Hour): "", stored("other", time.Hour): ""} {
 		dir := t.TempDir()
 		a := &Agent{Options: Options{RunDir: dir, Log: slog.New(slog.DiscardHandler)}, events: make(chan string)}
 		ctx, cancel := context.WithCancel(t.Context())

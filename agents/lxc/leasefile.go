@@ -1,8 +1,6 @@
 package lxc
 
 import (
-	"bytes"
-	"os"
 	"time"
 
 	"etcpve/agents/lxc/nic"
@@ -10,7 +8,7 @@ import (
 	"etcpve/cfs/layout/statefile"
 )
 
-// leaseFormat is that of lease files. Format 1 was the bare address.
+// leaseFormat is that of lease files.
 const leaseFormat = 2
 
 // A storedLease is what a NIC has got from a DHCP server, for its next client.
@@ -26,15 +24,8 @@ func (a *Agent) leaseFile(vmid uint32, key string) string {
 
 // loadLease returns a lease without an address if the NIC has none.
 func loadLease(file string) (l storedLease, err error) {
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return l, draft.IgnoreMissing(err)
-	}
-	if !bytes.HasPrefix(text, []byte("{")) {
-		return storedLease{Route: nic.Route{Address: string(text)}, Ends: time.Now().Add(nic.DefaultTerm)}, nil
-	}
 	if err := statefile.Load(file, leaseFormat, &l); err != nil {
-		return storedLease{}, err
+		return storedLease{}, draft.IgnoreMissing(err)
 	}
 	return l, nil
 }

@@ -242,8 +242,6 @@ func (a *Agent) blame(ctx context.Context, vmid uint32, action Action) error {
 		r.Crash, r.Mark = reason, action.Desired.Mark
 		if err := a.releaseHost(ctx, vmid, *r); err != nil { // the clean-up tries again
 			a.Log.Warn("cannot release the PCI devices or huge pages of a crashed VM", "vmid", vmid, "err", err)
-		} else {
-			r.Pages = 0
 		}
 	})
 }

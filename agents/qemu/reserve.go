@@ -75,7 +75,7 @@ func (a *Agent) releaseHost(ctx context.Context, vmid uint32, r record.Record) (
 		err = a.hostDevices().Release(ctx, vmid)
 	}
 	if r.Config["hugepages"] != "" && !r.Config.Bool("keephugepages", false) {
-		err = errors.Join(err, a.hugePages().Release(ctx, vmid, cmdline.Pages{KiB: r.PageKiB, Count: r.Pages}))
+		err = errors.Join(err, a.hugePages().Release(ctx, vmid))
 	}
 	return err
 }

@@ -1,29 +1,18 @@
 package storage
 
 import (
-	"bytes"
-	"encoding/json"
 	"maps"
 	"slices"
 
 	"etcpve/cfs/layout/statefile"
 )
 
-// activeFormat is the number of the format of the record. Format 1 is a bare list.
+// activeFormat is the number of the format of the record.
 const activeFormat = 2
 
 // An activeRecord lists the storages that the agent has activated since the node booted.
 type activeRecord struct {
 	Storages []*Config `json:"storages"`
-}
-
-// UnmarshalJSON reads both formats.
-func (r *activeRecord) UnmarshalJSON(text []byte) error {
-	if bytes.HasPrefix(text, []byte("[")) {
-		return json.Unmarshal(text, &r.Storages)
-	}
-	type plain activeRecord
-	return json.Unmarshal(text, (*plain)(r))
 }
 
 // readActive returns the storages that an earlier agent has activated since the node booted.

@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-func TestTheRecordOfActiveStoragesOpensInEachFormat(t *testing.T) {
+func TestTheRecordOfActiveStoragesIsEmptyIfUnreadable(t *testing.T) {
 	const nas = `{"ID":"nas","Type":"nfs","Values":{"server":"s"}}`
-	for content, want := range map[string]int{"[" + nas + "]": 1, `{"format":2,"storages":[` + nas + "]}": 1, "null": 0, "": 0} {
+	for content, want := range map[string]int{"[" + nas + "]": 0, `{"format":2,"storages":[` + nas + "]}": 1, "null": 0, "": 0} {
 		path := filepath.Join(t.TempDir(), "storages")
 		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 			t.Fatal(err)

@@ -24,7 +24,6 @@ func (o Options) ceph(_ context.Context, s *Snapshot) (all []problem.Finding, _ 
 	if !strings.HasPrefix(status["health"], "HEALTH_") {
 		return o.cephWithoutHealth(status["health"])
 	}
-	lacksSeverities := status["health"] == "HEALTH_ERR" && status[cephcluster.SevereChecks] == "" // from an older release
 	for subject, message := range status {
 		check, isCheck := strings.CutPrefix(subject, "check ")
 		isIn := func(class string) bool { return slices.Contains(strings.Fields(status[class]), check) }
@@ -32,7 +31,7 @@ func (o Options) ceph(_ context.Context, s *Snapshot) (all []problem.Finding, _ 
 		switch {
 		case !isCheck || isIn(cephcluster.MutedChecks):
 			continue
-		case lacksSeverities || isIn(cephcluster.SevereChecks):
+		case isIn(cephcluster.SevereChecks):
 			p.Severity = problem.Error
 		case isIn(cephcluster.ExpectedChecks):
 			p.Silenced = problem.Maintenance

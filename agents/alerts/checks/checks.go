@@ -109,7 +109,7 @@ type Snapshot struct {
 	isLeaving func(node string) bool
 }
 
-// isSampling reports whether a node's agents, of whatever release, have measured it a moment ago.
+// isSampling reports whether a node's agents have measured it a moment ago.
 func (s *Snapshot) isSampling(node string) bool {
 	return s.Now.Sub(s.Samples.Nodes[node].Time) < staleSample
 }

@@ -112,8 +112,6 @@ func TestChecks(t *testing.T) {
 		{"agents", files{".status/n1-agents": "state: failed\nerror: agent qemu: panic\n", ".status/n1-ha": "state: applied\n", ".status/n2-agents": "state: unknown\nreason: its agent is stopped\n"},
 			[]string{"agent-failed/n1/agent qemu", "agent-failed/n2/process agents", "agent-failed/n3/process agents?"}},
 		{"agents", files{".status/n1-agents": "state: applied\n", ".status/n1-ha": "state: applied\n", sample.File: sample.Node{Name: "n2", Time: now}.Line()},
-			[]string{"agent-failed/n3/process agents?"}},
-		{"agents", files{".status/n1-agents": "state: applied\n", ".status/n1-ha": "state: applied\n", sample.File: sample.Node{Name: "n2", Time: now.Add(-staleSample)}.Line()},
 			[]string{"agent-failed/n2/process agents", "agent-failed/n3/process agents?"}},
 		{"HA resources", files{"ha/manager_status": `{"service_status":{"vm:100":{"state":"started","node":"n1","running":1},"vm:101":{"state":"error","node":"n2"}}}`}, []string{"ha-error/101/vm:101"}},
 		{"guests", files{vm: "state: applied\nguest: stopped\n"}, nil},

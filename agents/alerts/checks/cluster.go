@@ -94,9 +94,6 @@ func (o Options) agents(_ context.Context, s *Snapshot) (all []problem.Finding, 
 
 func (o Options) process(s *Snapshot, node, name string) (all []problem.Finding) {
 	document := reconcile.Read(o.Tree, o.ProcessStatus(node, name))
-	if node != o.Node && document.State == "" && s.isSampling(node) {
-		return nil // during a rolling upgrade: release 27571de9 and earlier publish no status of their process
-	}
 	if document.State == "" || document.Value("reason") != "" { // pmxcfs adds a reason when the process has ended
 		return append(all, found(s.ofNode(problem.AgentFailed, node, "process "+name), fmt.Sprintf("The process '%s' of pveagent is not running on node %s", name, node)))
 	}

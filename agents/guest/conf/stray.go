@@ -5,19 +5,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/holder"
 	"etcpve/agents/kit/guests/replica"
-	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/lazyregexp"
-	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
@@ -131,34 +128,6 @@ func (f Files) whyStray(vmid uint32, text []byte) string {
 		}
 		if home, _ := v.Exists(layout.Guest{VMID: owner, Node: r.Node, Kind: r.Kind}.Path()); !home {
 			return holder.Describe(r, owner) + " with a volume of this guest"
-		}
-	}
-	return f.whyStrayOnOlderNode(v, vmids)
-}
-
-// whyStrayOnOlderNode covers a cluster that is being upgraded. A node with an older release keeps
-// no records, and only its status shows a guest whose file was taken away.
-func (f Files) whyStrayOnOlderNode(v *view.View, vmids []uint32) string {
-	members, err := v.MembersIfMounted()
-	if err != nil {
-		return err.Error()
-	}
-	for _, node := range slices.Sorted(maps.Keys(members.Nodes)) {
-		if node == f.Node || !members.Nodes[node].Online {
-			continue
-		}
-		if upgraded, _ := v.Exists(holding.MarkerPath(node, f.Kind)); upgraded {
-			continue
-		}
-		for _, vmid := range vmids {
-			g := layout.Guest{VMID: vmid, Node: node, Kind: f.Kind}
-			if slices.Contains([]string{"", "stopped", "crashed"}, reconcile.Read(f.Tree, g.Path()).Value("guest")) {
-				continue
-			}
-			services, _ := v.HA() // HA takes a guest only from a node that it has fenced
-			if home, _ := v.Exists(g.Path()); !home && !services.Managed(resources.ID(f.Kind, vmid)) {
-				return fmt.Sprintf("guest %d still runs on node %s: restore its configuration file %s to stop or migrate it", vmid, node, g.Path())
-			}
 		}
 	}
 	return ""

@@ -49,7 +49,7 @@ type Node struct {
 	ListsBridges     bool // if not, it may have any
 }
 
-// ReadNode describes a node by its statuses and its newest sample. Release 27571de9 publishes no Offer.
+// ReadNode describes a node by its statuses and its newest sample.
 func ReadNode(tree, name string, s sample.Node) Node {
 	n := Node{CPUs: int(s.CPUs.Number()), Memory: int64(s.Memory.Number()), Free: int64(s.MemoryFree.Number() + s.ARC.Number())}
 	n.InactiveStorages = InactiveStorages(reconcile.Read(tree, "nodes/"+name+"/"+storage.File))

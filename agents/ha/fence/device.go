@@ -1,7 +1,6 @@
 package fence
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -15,7 +14,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"etcpve/agents/ha"
-	"etcpve/agents/kit/host"
 )
 
 // deviceSeconds is how long a device waits to be fed.
@@ -32,9 +30,6 @@ var idleSeconds = []int{3600, 600, 255, 60}
 // a node without HA services cannot be reset by it. One with "nowayout" cannot be switched off, so
 // once it was opened it is fed always.
 type Device struct {
-	// OldFeeder is the PID file of the process that fed a device with nowayout in earlier releases.
-	OldFeeder string
-
 	path string
 	log  *slog.Logger
 	sys  string
@@ -131,9 +126,6 @@ func (d *Device) isLeftRunning() bool {
 }
 
 func (d *Device) open() (err error) {
-	if err := d.endOldFeeder(); err != nil {
-		return err
-	}
 	d.file, err = os.OpenFile(d.path, os.O_WRONLY, 0)
 	if errors.Is(err, syscall.EBUSY) {
 		return fmt.Errorf("%w: another program has it, such as systemd with RuntimeWatchdogSec; switch that off, or name another device with pveagent --watchdog", err)
@@ -146,19 +138,6 @@ func (d *Device) open() (err error) {
 		d.log.Warn("the watchdog cannot be switched off (nowayout): it will be updated permanently from now on", "device", d.path)
 	}
 	return nil
-}
-
-func (d *Device) endOldFeeder() error {
-	p, ok := host.Proc.Behind(d.OldFeeder, d.OldFeeder)
-	if !ok {
-		return nil
-	}
-	if err := host.Proc.Signal(p, syscall.SIGKILL); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-	defer cancel()
-	return host.Proc.WaitExit(ctx, p)
 }
 
 // setArmedTimeout sets a short timeout. It fails if the device would reset the node only after its HA

@@ -6,17 +6,13 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"etcpve/agents/ha"
-	"etcpve/agents/kit/host"
-	"etcpve/fixtures/await"
 )
 
 func TestDeviceIsOpenOnlyWhileItIsKept(t *testing.T) {
@@ -86,27 +82,6 @@ func TestADeviceWithoutAWayOutIsKeptQuiet(t *testing.T) {
 	write(next, farewell, true) // the next agent goes on, though nobody needs it
 	if err := next.Close(); err != nil {
 		t.Error(err)
-	}
-}
-
-// TestTheFeederOfAnEarlierReleaseIsReplaced: a device can be open only once.
-func TestTheFeederOfAnEarlierReleaseIsReplaced(t *testing.T) {
-	dir := t.TempDir()
-	d := NewDevice(filepath.Join(dir, "watchdog"), slog.New(slog.DiscardHandler))
-	d.sys, d.OldFeeder = dir, filepath.Join(dir, "watchdog.pid")
-	feeder := exec.CommandContext(t.Context(), "tail", "-F", d.OldFeeder)
-	if err := errors.Join(feeder.Start(), os.WriteFile(d.path, nil, 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(d.OldFeeder, []byte(strconv.Itoa(feeder.Process.Pid)), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	await.True(t, "the feeder runs", func() bool { _, ok := host.Proc.Behind(d.OldFeeder, d.OldFeeder); return ok })
-	if _, err := d.Write([]byte(alive)); err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(feeder.Wait(), d.Close()); fmt.Sprint(err) != "signal: killed" {
-		t.Errorf("the feeder ended with %v, want it killed", err)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 
 // Each renewal of a lock has a connection of its own. The client sends renewal, its Name and one byte
 // with the seconds of the lease, and gets an answer. If that is accepted or slowDevice, it renews the
-// lock and confirms with one more byte. An older multiplexer hangs up after the first byte.
+// lock and confirms with one more byte.
 const renewal = "R"
 
 // The answers to a renewal.
@@ -91,7 +91,7 @@ func (c *Client) Prepare(lease ha.Lease) error {
 	case err == nil && answer == slowDevice:
 		return errSlowDevice
 	}
-	return errors.New("the watchdog service does not confirm it; if it is of an older release, run 'systemctl restart pveagent-watchdog'")
+	return errors.New("the watchdog service does not confirm it")
 }
 
 func (c *Client) announce(lease ha.Lease) (answer byte, err error) {

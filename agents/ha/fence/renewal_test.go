@@ -4,8 +4,6 @@ import (
 	"errors"
 	"io"
 	"log/slog"
-	"net"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -124,35 +122,4 @@ func TestAShortLeaseNeedsAPromptDevice(t *testing.T) {
 			}
 		})
 	}
-}
-
-// TestAnOlderMultiplexerGetsPlainHeartbeats: an upgrade does not restart the watchdog service.
-func TestAnOlderMultiplexerGetsPlainHeartbeats(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		heard := make(chan string, 1)
-		c := &Client{name: LRM, log: slog.New(slog.DiscardHandler), dial: func() (net.Conn, error) {
-			ours, theirs := net.Pipe()
-			go func() {
-				defer theirs.Close()
-				name := make([]byte, 1)
-				if _, err := theirs.Read(name); err == nil && Name(name) == LRM && write(theirs, alive) == nil {
-					rest, _ := io.ReadAll(theirs)
-					heard <- string(rest)
-				}
-			}()
-			return ours, nil
-		}}
-		if err := errors.Join(c.Open(), c.Prepare(ha.DefaultLease)); err != nil {
-			t.Fatal(err)
-		}
-		c.Update()
-		if err := c.Prepare(ha.MinLease); err == nil || !strings.Contains(err.Error(), "older release") {
-			t.Errorf("a short lease: got %v, want it refused", err)
-		}
-		c.Update()
-		c.Close()
-		if got, want := <-heard, alive+alive+farewell; got != want {
-			t.Errorf("the multiplexer got %q on its first connection, want %q", got, want)
-		}
-	})
 }

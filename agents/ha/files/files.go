@@ -109,18 +109,16 @@ func (t Tree) lastRenewal(name string, format int, timestamp int64) int64 {
 	return info.ModTime().Unix()
 }
 
-// WriteJSON writes a status file. If the cluster's format permits it, and only the timestamp would change,
+// WriteJSON writes a status file. If only the timestamp would change,
 // it sets the modification time instead: that is a commit of the same small size for any number of services.
-func (t Tree) WriteJSON(name string, value any, format int) error {
+func (t Tree) WriteJSON(name string, value any) error {
 	encoded, err := json.Marshal(value)
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	text := string(encoded) + "\n"
-	if format >= ha.StatusFormat {
-		if old, err := t.Read(name); err == nil && withoutTimestamp(old) == withoutTimestamp(text) {
-			return os.Chtimes(filepath.Join(t.Root, name), time.Time{}, time.Now())
-		}
+	if old, err := t.Read(name); err == nil && withoutTimestamp(old) == withoutTimestamp(text) {
+		return os.Chtimes(filepath.Join(t.Root, name), time.Time{}, time.Now())
 	}
 	return t.Write(name, text)
 }

@@ -188,7 +188,7 @@ func TestStatusFilesComeBack(t *testing.T) {
 	}
 	now := time.Now().Unix()
 	if err := tree.WriteJSON(LRMStatus("n1"), ha.LRMStatus{State: ha.LRMActive, Mode: ha.ModeActive, Timestamp: now,
-		Results: map[string]ha.Result{"u": {SID: "ct:100", Code: ha.WrongNode, State: ha.Started}}}, 0); err != nil {
+		Results: map[string]ha.Result{"u": {SID: "ct:100", Code: ha.WrongNode, State: ha.Started}}}); err != nil {
 		t.Fatal(err)
 	}
 	text, err := tree.Read(LRMStatus("n1"))

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"etcpve/agents/guest/guestkit"
-	"etcpve/agents/guest/holder"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/kinds"
 	"etcpve/agents/guest/power"
@@ -80,9 +79,6 @@ func (g guests) Start(sid string) error {
 	if err != nil {
 		return err
 	}
-	if err := g.releaseFenced(at); err != nil {
-		return err
-	}
 	if g.awaitStorage != nil {
 		g.awaitStorage(g.ctx, at.VMID)
 	}
@@ -134,20 +130,6 @@ func isPausedByOperator(tree string, at layout.Guest) bool {
 	}
 	c, _, err := view.Dir(tree).Guest(at)
 	return err == nil && !c.Main.Has("lock")
-}
-
-// releaseFenced completes the recovery of a service by a master with an older release, which knows
-// no holder records. A master assigns a service away from an offline holder only after fencing.
-func (g guests) releaseFenced(at layout.Guest) error {
-	r, err := holding.Load(os.DirFS(g.files.Root), at.VMID)
-	if err != nil || r.Node == "" || r.Node == g.node || r.RunsAs != 0 {
-		return err
-	}
-	members, err := g.files.Members()
-	if err != nil || members.Online[r.Node] {
-		return err
-	}
-	return holder.Release(g.ctx, g.files.Root, at.VMID, r.Node)
 }
 
 // Stop shuts a guest down. After the timeout of an order it is killed.

@@ -105,8 +105,8 @@ func (l *locks) mine(name string) (hold, bool) {
 	return h, true
 }
 
-// renewLock renews a lock. pmxcfs takes the lease from the access time; older releases ignore it and
-// use the default. It refuses a modification time that goes back, as the time of day may.
+// renewLock renews a lock. pmxcfs takes the lease from the access time.
+// It refuses a modification time that goes back, as the time of day may.
 func renewLock(path string, lease ha.Lease) error {
 	mtime := time.Now()
 	if info, err := os.Lstat(path); err == nil && info.ModTime().After(mtime) {

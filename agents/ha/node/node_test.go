@@ -458,8 +458,8 @@ func TestAStartThatFailsIsTakenBack(t *testing.T) {
 	}
 }
 
-// TestAnUnchangedStatusIsTouchedOnceAllNodesKnowThat follows a rolling upgrade of n1, beside the master n2.
-func TestAnUnchangedStatusIsTouchedOnceAllNodesKnowThat(t *testing.T) {
+// TestAnUnchangedStatusIsOnlyTouched has the master n2, and a node n1 whose last status has format 1.
+func TestAnUnchangedStatusIsOnlyTouched(t *testing.T) {
 	tree := plant(t, map[string]string{
 		".members":            `{"nodename":"n2","cluster":{"quorate":1},"nodelist":{"n1":{"online":1},"n2":{"online":1}}}`,
 		files.LRMStatus("n1"): `{"state":"active","mode":"active","results":{},"timestamp":1}`,
@@ -504,13 +504,13 @@ func TestAnUnchangedStatusIsTouchedOnceAllNodesKnowThat(t *testing.T) {
 		}
 	}
 	round()
-	expect("beside an older node", files.Status, files.LRMStatus("n2"))
+	expect("while n1 is down")
 	if old, err := tree.LRM("n1"); err != nil || old.Timestamp != 1 {
-		t.Errorf("the older node: got the timestamp %d (%v), want that in its file", old.Timestamp, err)
+		t.Errorf("format 1: got the timestamp %d (%v), want that in its file", old.Timestamp, err)
 	}
 	lrms = append(lrms, &lrmStore{cluster: cluster{master.clock, tree, "n1"}})
 	round()
-	expect("after its upgrade")
+	expect("after its return")
 	decided.Nodes["n1"] = ha.Online
 	expect("after a decision", files.Status)
 }

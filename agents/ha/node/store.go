@@ -47,7 +47,6 @@ type notes struct {
 	known  files.Mistakes // that were logged, so that each is logged once
 	queued []string       // commands the round has seen, first those of obeyed
 	obeyed []string       // commands that were carried out and could not be removed yet
-	format int            // of the status files, if all LRMs know it
 
 	renewed time.Time // when the round began, or last renewed its locks
 	fenced  []string  // the nodes whose locks the round has got
@@ -149,7 +148,6 @@ func (s crmStore) View() (v crm.View, err error) {
 		read := func() (ha.LRMStatus, error) { return s.files.LRM(name) }
 		v.LRMs[name], err = and(aside(&found, read))(err)
 	}
-	s.noted.format = commonFormat(v.LRMs)
 	v.Status, err = and(s.files.Status)(err)
 	v.Resources, err = and(aside(&found, s.files.Configured))(err)
 	v.Commands, err = and(s.files.Queued)(err)
@@ -168,16 +166,6 @@ func (s crmStore) View() (v crm.View, err error) {
 		err = s.measure(&v)
 	}
 	return v, err
-}
-
-// commonFormat returns the format of the status files that all nodes can read, or 0 for the first.
-func commonFormat(lrms map[string]ha.LRMStatus) int {
-	for _, lrm := range lrms {
-		if lrm.Format < ha.StatusFormat {
-			return 0
-		}
-	}
-	return ha.StatusFormat
 }
 
 // aside puts mistakes aside: what could be understood is what was read.
@@ -212,8 +200,8 @@ func (s crmStore) Commit(out crm.Outcome) error {
 		}
 	}
 	// The time of day is for people; decisions are made by the clock.
-	out.Status.Timestamp, out.Status.Format = time.Now().Unix(), s.noted.format
-	if err := s.files.WriteJSON(files.Status, out.Status, s.noted.format); err != nil {
+	out.Status.Timestamp, out.Status.Format = time.Now().Unix(), ha.StatusFormat
+	if err := s.files.WriteJSON(files.Status, out.Status); err != nil {
 		return err
 	}
 	s.tell(out)
@@ -323,9 +311,8 @@ const idlePublish = time.Minute
 // lrmStore is the LRM's way to the files.
 type lrmStore struct {
 	cluster
-	last   ha.LRMStatus // as published
-	at     time.Time
-	format int // that the master permits
+	last ha.LRMStatus // as published
+	at   time.Time
 
 	announce     func(mine []string) // gets this node's services whenever they were read; may be nil
 	isCRMStopped func() bool         // may be nil
@@ -337,7 +324,6 @@ func (s *lrmStore) Status() (ha.ManagerStatus, error) {
 	if err != nil {
 		return status, err
 	}
-	s.format = status.Format
 	if s.announce != nil {
 		s.announce(status.ServicesOn(s.node))
 	}
@@ -360,7 +346,7 @@ func (s *lrmStore) Publish(status ha.LRMStatus) error {
 		return nil
 	}
 	status.Timestamp, status.Format = time.Now().Unix(), ha.StatusFormat
-	if err := s.files.WriteJSON(files.LRMStatus(s.node), status, s.format); err != nil {
+	if err := s.files.WriteJSON(files.LRMStatus(s.node), status); err != nil {
 		return err
 	}
 	s.last, s.at = status, time.Now()

@@ -26,8 +26,7 @@ func substituteWait(c clock) time.Duration {
 	return min(ha.DeviceTimeout, c.of(time.Duration(ha.DefaultLease)*time.Second*5/6-fence.Patience))
 }
 
-// socket is where the watchdog service listens. The agent of earlier releases removes watchdog.sock
-// when it ends, which may be after the service has started.
+// socket is where the watchdog service listens.
 func (o Options) socket() string { return filepath.Join(o.RunDir, "watchdog-mux.sock") }
 
 // ledger has the armed clients of the watchdog, and the locks that the managers hold.
@@ -71,9 +70,7 @@ type Watchdog struct {
 func NewWatchdog(o Options) *Watchdog {
 	w := &Watchdog{Options: o.withDefaults()}
 	for _, path := range w.devicePaths() {
-		device := fence.NewDevice(path, w.Log)
-		device.OldFeeder = filepath.Join(w.RunDir, "watchdog.pid")
-		w.devices = append(w.devices, device)
+		w.devices = append(w.devices, fence.NewDevice(path, w.Log))
 	}
 	return w
 }

@@ -93,16 +93,13 @@ func (f *failure) addGuests(online map[string]bool, recovered map[string]ha.Reco
 	return nil
 }
 
-// whereIs returns the node that a guest is on, and whether it runs. On a node of an older version,
-// which records nothing, the power file tells.
+// whereIs returns the node that a guest is on, and whether it runs.
 func (f *failure) whereIs(g layout.Guest) (node string, runs bool, err error) {
-	holder, e1 := holding.Read(f.tree, g.VMID)
-	if holder.Node != "" {
-		return holder.Node, holder.Runs(), e1
+	holder, err := holding.Read(f.tree, g.VMID)
+	if holder.Node == "" {
+		return g.Node, false, err
 	}
-	keepsRecords, e2 := f.tree.Exists(holding.MarkerPath(g.Node, g.Kind))
-	power, e3 := f.tree.Power(g.VMID)
-	return g.Node, !keepsRecords && (power == "running" || power == "paused"), errors.Join(e1, e2, e3)
+	return holder.Node, holder.Runs(), err
 }
 
 func (f *failure) addRecovery(g layout.Guest, at plan.Source, r ha.Recovery) {

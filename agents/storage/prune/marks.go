@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"etcpve/agents/kit/host"
@@ -80,7 +79,6 @@ func MarksByOwner(tree string, backups []storage.Candidate, keep storage.Retenti
 		return nil, nil, err
 	}
 	backups, guests := slices.Clone(backups), map[uint32]series.Guest{}
-	ofFormerGuests := sync.OnceValues(func() (map[string][]int64, error) { return series.Unbootable(tree) })
 	for i := range backups {
 		b := &backups[i]
 		if _, known := guests[b.VMID]; !known && b.VMID != 0 {
@@ -90,16 +88,9 @@ func MarksByOwner(tree string, backups []storage.Candidate, keep storage.Retenti
 			}
 			guests[b.VMID] = g
 		}
-		b.Damaged = b.Damaged || IsInFuture(b.Created) || failures.Has(b.VMID, b.Created) || slices.Contains(guests[b.VMID].Unbootable, b.Created)
+		b.Damaged = b.Damaged || IsInFuture(b.Created) || failures.Has(b.VMID, b.Created)
 		if g := guests[b.VMID]; series.Start(g.Series) > 0 && g.Owns(b.Series, b.Created) {
 			b.Series = g.Series // or one without a series would displace those of a former guest
-		}
-		if !guests[b.VMID].Owns(b.Series, b.Created) {
-			unbootable, err := ofFormerGuests()
-			if err != nil {
-				return nil, nil, err
-			}
-			b.Damaged = b.Damaged || slices.Contains(unbootable[b.Series], b.Created)
 		}
 	}
 	present := guests[vmid]
@@ -128,7 +119,7 @@ func ServerCanDecide(ctx context.Context, c storage.Catalog, id string, vmid uin
 	}
 	for _, i := range all {
 		present, err := series.Present(c.Tree, i.VMID)
-		if err != nil || !present.Owns(i.Series, i.Created) || IsInFuture(i.Created) || slices.Contains(present.Unbootable, i.Created) {
+		if err != nil || !present.Owns(i.Series, i.Created) || IsInFuture(i.Created) {
 			return false, err
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"etcpve/agents/kit/guests/inventory"
 	"etcpve/cfs/format/rules/attachment"
 	"etcpve/cfs/layout/draft"
 	"etcpve/cfs/layout/treefile"
@@ -86,17 +85,9 @@ func (f Failure) Record(ctx context.Context, tree string) error {
 	})
 }
 
-// Withdraw takes the failure out of the list, and out of the guest's record if it is there.
+// Withdraw takes the failure out of the list.
 func (f Failure) Withdraw(ctx context.Context, tree string) error {
-	if err := editFailures(ctx, tree, func(all Failures) Failures { return all.without(f) }); err != nil {
-		return err
-	}
-	if g, err := Present(tree, f.VMID); err != nil || !slices.Contains(g.Unbootable, f.Created) {
-		return err
-	}
-	return inventory.Update(ctx, tree, f.VMID, func(r *inventory.Record) {
-		r.Backups.Unbootable = slices.DeleteFunc(r.Backups.Unbootable, func(other int64) bool { return other == f.Created })
-	})
+	return editFailures(ctx, tree, func(all Failures) Failures { return all.without(f) })
 }
 
 func (all Failures) without(f Failure) Failures {

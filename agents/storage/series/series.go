@@ -30,9 +30,8 @@ import (
 
 // A Guest is the one that has a VMID now. It is zero if there is none.
 type Guest struct {
-	Exists     bool
-	Series     string  // "" until the guest has an identity
-	Unbootable []int64 // the times of failed backups that older versions have put into its record; see Failures
+	Exists bool
+	Series string // "" until the guest has an identity
 }
 
 // Owns reports whether the backup of a series and a time counts as the guest's. One without a series
@@ -68,7 +67,7 @@ func Present(tree string, vmid uint32) (Guest, error) {
 		return Guest{}, err // the record of a removed guest stays for a while
 	}
 	r, err := inventory.Load(tree, vmid)
-	return Guest{Exists: true, Series: OfRecord(r), Unbootable: r.Backups.Unbootable}, err
+	return Guest{Exists: true, Series: OfRecord(r)}, err
 }
 
 // Owner returns the VMID of the existing guest that has a series, or 0. The VMID likely is checked first.
@@ -165,17 +164,6 @@ func otherOwner(v *view.View, vmid uint32, series string) (string, error) {
 		}
 	}
 	return "", err
-}
-
-// Unbootable returns Guest.Unbootable by series, whatever VMID its guest has now, and also if that is in the trash.
-func Unbootable(tree string) (map[string][]int64, error) {
-	all, v := map[string][]int64{}, view.Dir(tree)
-	owners, err := recordOwners(v)
-	for path := range owners {
-		r, e := inventory.ReadFile(v, path)
-		all[OfRecord(r)], err = append(all[OfRecord(r)], r.Backups.Unbootable...), errors.Join(err, e)
-	}
-	return all, err
 }
 
 // recordOwners describes the guest of each record, by the record's path.

@@ -237,7 +237,7 @@ func (k *Keeper) Desired(v *view.View, key string) (d desired, err error) {
 // obstacle says why a node cannot receive a guest whose file it has; "" if it can.
 func obstacle(v *view.View, g layout.Guest) string {
 	members, e1 := v.MembersIfMounted()
-	upgraded, e2 := v.Exists(holding.MarkerPath(g.Node, g.Kind))
+	hasAgent, e2 := v.Exists(holding.MarkerPath(g.Node, g.Kind))
 	member, known := members.Nodes[g.Node]
 	switch err := errors.Join(e1, e2); {
 	case err != nil:
@@ -246,8 +246,8 @@ func obstacle(v *view.View, g layout.Guest) string {
 		return fmt.Sprintf("no such cluster node '%s'", g.Node)
 	case !member.Online:
 		return fmt.Sprintf("node '%s' is not online", g.Node)
-	case !upgraded:
-		return fmt.Sprintf("node '%s' runs an older release or no agent; move the file back and use '%s migrate'", g.Node, guestkit.Tool(g.Kind))
+	case !hasAgent:
+		return fmt.Sprintf("node '%s' runs no agent; move the file back and use '%s migrate'", g.Node, guestkit.Tool(g.Kind))
 	}
 	return ""
 }

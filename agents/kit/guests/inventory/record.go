@@ -66,9 +66,6 @@ type Record struct {
 type Backups struct {
 	// Continues is the series of the backup from which the guest was restored, to the same VMID.
 	Continues string `json:"continues,omitempty"`
-	// Unbootable has the times of those that have failed a boot test, in seconds since 1970.
-	// Only older versions add to it; priv/failed-backups has taken its place.
-	Unbootable []int64 `json:"unbootable,omitempty"`
 }
 
 // ID tells the guest from all others that have had or will have its VMID. pmxcfs writes it with

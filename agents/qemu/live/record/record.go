@@ -33,8 +33,6 @@ type Record struct {
 	Begun    bool           `json:"begun"`              // the guest was let run or left paused on purpose
 	Hooked   bool           `json:"hooked,omitempty"`   // its hookscript knows that it started
 	Balloon  int            `json:"balloon,omitempty"`  // MiB asked for last
-	PageKiB  int            `json:"pageKiB,omitempty"`  // size of Pages
-	Pages    int            `json:"pages,omitempty"`    // huge pages that an earlier release added for it
 	Stopping time.Time      `json:"stopping,omitzero"`  // when the guest was asked to switch off
 	Pressed  time.Time      `json:"pressed,omitzero"`   // when it was asked last
 	Crash    string         `json:"crash,omitempty"`    // why QEMU is gone

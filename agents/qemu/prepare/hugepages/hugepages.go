@@ -152,13 +152,9 @@ func place(count int, nodes []int, taken map[int]int, ensure func(node, want int
 	return count, nil
 }
 
-// Release takes out all pages that were added for a VM, and the unrecorded ones that an earlier
-// release has added for it.
-func (p Pool) Release(ctx context.Context, vmid uint32, unrecorded cmdline.Pages) error {
+// Release takes out all pages that were added for a VM.
+func (p Pool) Release(ctx context.Context, vmid uint32) error {
 	return p.locked(ctx, func(l *ledger) error {
-		if unrecorded.Count > 0 {
-			l.Added = append(l.Added, addition{VMID: vmid, KiB: unrecorded.KiB, Node: anyNode, Count: unrecorded.Count})
-		}
 		return p.giveBack(l, func(_ int, a addition) int {
 			if a.VMID != vmid {
 				return 0

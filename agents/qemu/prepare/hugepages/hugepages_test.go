@@ -81,7 +81,7 @@ func (k *kernel) stopAll(vmids ...uint32) {
 	k.used = [2]int{}
 	k.show()
 	for _, vmid := range vmids {
-		if err := k.Release(k.Context(), vmid, cmdline.Pages{}); err != nil {
+		if err := k.Release(k.Context(), vmid); err != nil {
 			k.Error(err)
 		}
 	}
@@ -160,11 +160,6 @@ func TestOnlyAddedPagesAreTakenOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	k.expect([2]int{10, 10})
-	// An earlier release noted the number in the VM's record.
-	if err := k.Release(t.Context(), 101, cmdline.Pages{KiB: 2048, Count: 8}); err != nil {
-		t.Fatal(err)
-	}
-	k.expect([2]int{6, 6})
 }
 
 // When QEMU frees pages during a resize, Linux marks them as surplus and keeps them.
