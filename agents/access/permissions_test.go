@@ -73,7 +73,7 @@ func TestGoldenWhoMayAsk(t *testing.T) {
 			err := r.CheckAsk(who, about)
 			if c.Error != nil {
 				// A *Denied is what is answered with 403.
-				if denied := (*Denied)(nil); c.Error.Code != 403 || !errors.As(err, &denied) || err.Error() != c.Error.Message {
+				if _, isDenied := errors.AsType[*Denied](err); c.Error.Code != 403 || !isDenied || err.Error() != c.Error.Message {
 					t.Errorf("%v; want %+v", err, *c.Error)
 				}
 				return

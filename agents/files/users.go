@@ -309,8 +309,8 @@ func Registered(run Runner) Accounts {
 				argv = append(argv, strings.TrimSuffix(name, "@pam"))
 			}
 			out, err := run.Run(ctx, host.Command{Argv: argv})
-			var missing *host.ExitError // some have none; the others are told
-			if err != nil && !errors.As(err, &missing) {
+			_, hasExited := errors.AsType[*host.ExitError](err) // some have none; the others are told
+			if err != nil && !hasExited {
 				return nil, err
 			}
 			for line := range strings.Lines(string(out)) {

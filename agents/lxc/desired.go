@@ -87,8 +87,7 @@ func (a *Agent) settle(ctx context.Context, d Desired) error {
 
 // at puts file and line of a key before an error about it.
 func (a *Agent) at(d Desired, err error) error {
-	var about *settings.KeyError
-	if errors.As(err, &about) {
+	if about, ok := errors.AsType[*settings.KeyError](err); ok {
 		for _, line := range text.Lines(string(d.Text)) {
 			if strings.HasPrefix(line.Text, about.Key+":") {
 				return fmt.Errorf("%s:%d: %w", a.files().Path(d.VMID), line.Number, err)

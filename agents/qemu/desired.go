@@ -153,8 +153,7 @@ func (a *Agent) settle(ctx context.Context, d Desired) error {
 
 // at puts file and line of a key before an error about it.
 func (a *Agent) at(d Desired, err error) error {
-	var about *cmdline.KeyError
-	if errors.As(err, &about) && d.Lines[about.Key] > 0 {
+	if about, ok := errors.AsType[*cmdline.KeyError](err); ok && d.Lines[about.Key] > 0 {
 		return fmt.Errorf("%s:%d: %w", a.confPath(d.VMID), d.Lines[about.Key], err)
 	}
 	return fmt.Errorf("vm %d: %w", d.VMID, err)

@@ -223,17 +223,14 @@ func again(r *http.Request, body []byte) { r.Body = io.NopCloser(bytes.NewReader
 
 // replyTo returns the status and the message for an error.
 func replyTo(err error) (status int, body reply) {
-	var unwritable *format.ValueError
-	if errors.As(err, &unwritable) {
+	if unwritable, ok := errors.AsType[*format.ValueError](err); ok {
 		err = method.BadParameter(map[string]string{unwritable.Key: unwritable.Reason})
 	}
 	status, body = http.StatusInternalServerError, reply{Message: cli.WithoutInternals(err.Error())}
-	var limit *quota.Error
-	if errors.As(err, &limit) {
+	if limit, ok := errors.AsType[*quota.Error](err); ok {
 		status = map[bool]int{false: http.StatusBadRequest, true: http.StatusTooManyRequests}[limit.Retry]
 	}
-	var refusal *method.Refusal
-	if errors.As(err, &refusal) {
+	if refusal, ok := errors.AsType[*method.Refusal](err); ok {
 		status, body.Errors = refusal.Status, refusal.Errors
 	}
 	return status, body

@@ -148,8 +148,11 @@ func mistakeIn(keys schema.Keys, name, value string) *mistake {
 	if rule != nil && isKey {
 		rule = rule.Format.Keys[key]
 	}
-	var wrong *schema.Error
-	if rule == nil || !errors.As(rule.Check(value), &wrong) {
+	if rule == nil {
+		return nil
+	}
+	wrong, ok := errors.AsType[*schema.Error](rule.Check(value))
+	if !ok {
 		return nil
 	}
 	found := &mistake{Reason: strings.TrimSpace(wrong.Reason)}

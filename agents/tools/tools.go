@@ -188,8 +188,7 @@ func ask(ctx context.Context, m *method.Method, values schema.Values, lists map[
 		call.Warnf("warning: %s", warning)
 	}
 	answer, err := m.Do(refs.Guard(ctx), call)
-	var refusal *method.Refusal
-	if errors.As(err, &refusal) && len(refusal.Errors) > 0 {
+	if refusal, ok := errors.AsType[*method.Refusal](err); ok && len(refusal.Errors) > 0 {
 		name := slices.Min(slices.Collect(maps.Keys(refusal.Errors)))
 		return nil, cli.Refused(name, refusal.Errors[name])
 	}

@@ -78,12 +78,11 @@ func asksHelp(args []string) bool {
 
 // answer prints an error as the tools do and returns the exit code.
 func (t *Tool) answer(command *Command, e error, err io.Writer) int {
-	var usage *usageError
-	var coded *Coded
+	usage, isUsage := errors.AsType[*usageError](e)
 	switch {
 	case e == nil:
 		return ExitOK
-	case errors.As(e, &usage):
+	case isUsage:
 		fmt.Fprintf(err, "%s%s\n%s\n", usage.before, usage.Error(), t.synopsis(command))
 		for _, hint := range usage.hints {
 			fmt.Fprintln(err, hintPrefix+hint)
@@ -93,7 +92,7 @@ func (t *Tool) answer(command *Command, e error, err io.Writer) int {
 	if text := strings.TrimSuffix(InWords(e), "\n"); text != "" {
 		fmt.Fprintln(err, text)
 	}
-	if errors.As(e, &coded) {
+	if coded, ok := errors.AsType[*Coded](e); ok {
 		return coded.Code
 	}
 	return ExitFailure

@@ -203,8 +203,7 @@ func (e enrolment) Vouch(node string, old *x509.Certificate) ([]byte, error) {
 func (c *Cluster) askRenewal(ctx context.Context) error {
 	err := Readmit(ctx, c.config.Home, c.config.Node, c.config.Port)
 	gone := errors.Is(err, join.ErrNoMember)
-	var renamed *otherNameError
-	if errors.As(err, &renamed) || gone || err == nil {
+	if renamed, ok := errors.AsType[*otherNameError](err); ok || gone || err == nil {
 		c.renamed.Store(renamed)
 	}
 	if gone && !c.removed.Swap(true) {

@@ -182,7 +182,7 @@ func Recognize(ctx context.Context, h home.Home, node string, port uint16) (coro
 	if err := Readmit(ctx, h, node, port); err != nil {
 		former, wasMember := d.Node(before)
 		way := "on another node"
-		if other := (*otherNameError)(nil); errors.As(err, &other) {
+		if other, ok := errors.AsType[*otherNameError](err); ok {
 			before = other.name
 		} else if errors.Is(err, join.ErrNoMember) && wasMember && !ok {
 			return former, nil

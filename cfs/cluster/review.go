@@ -116,8 +116,8 @@ func (r *Review) isPutBack(d, old corosync.Definition) bool {
 
 // placed gives an error the line at which its key stands, if it has none yet.
 func placed(root *corosync.Section, err error) text.Error {
-	var e *text.Error
-	if !errors.As(err, &e) {
+	e, ok := errors.AsType[*text.Error](err)
+	if !ok {
 		return text.Error{File: corosync.File, Message: err.Error()}
 	}
 	if root != nil && e.Line == 0 {

@@ -21,9 +21,9 @@ func CheckPassword(ctx context.Context, user, password string) error {
 	cmd := exec.CommandContext(ctx, "/usr/sbin/unix_chkpwd", user, "nonull")
 	cmd.Stdin = strings.NewReader(password + "\x00")
 	err := cmd.Run()
-	var exit *exec.ExitError
+	_, hasExited := errors.AsType[*exec.ExitError](err)
 	switch {
-	case errors.As(err, &exit):
+	case hasExited:
 		return fmt.Errorf("user %s: wrong password", user)
 	case err != nil:
 		return fmt.Errorf("cannot check the password of user %s: %w", user, err)

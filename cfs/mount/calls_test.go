@@ -12,8 +12,8 @@ import (
 )
 
 // errnoOf returns the errno of a call, or 0.
-func errnoOf(err error) (e syscall.Errno) {
-	errors.As(err, &e)
+func errnoOf(err error) syscall.Errno {
+	e, _ := errors.AsType[syscall.Errno](err)
 	return e
 }
 

@@ -71,8 +71,8 @@ func (i Identity) Signed(cert *x509.Certificate) bool {
 // untimely reports whether a stream was refused for the time of a certificate, and logs
 // it when it is news: it may be tried again every second.
 func (p *Peers) untimely(err error) bool {
-	var e *Untimely
-	if !errors.As(err, &e) {
+	e, ok := errors.AsType[*Untimely](err)
+	if !ok {
 		return false
 	}
 	p.mu.Lock()

@@ -29,8 +29,7 @@ func mtunnel(ctx context.Context, c *cli.Call) error {
 		cmd := exec.CommandContext(ctx, c.Rest[0], c.Rest[1:]...)
 		cmd.Stdin, cmd.Stdout, cmd.Stderr = c.In, c.Out, c.Err
 		err := cmd.Run()
-		var ended *exec.ExitError
-		if errors.As(err, &ended) {
+		if ended, ok := errors.AsType[*exec.ExitError](err); ok {
 			return &cli.Coded{Code: ended.ExitCode(), Err: errors.New("")}
 		}
 		return err

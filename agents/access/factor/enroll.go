@@ -55,8 +55,7 @@ func (k Keeper) Add(ctx context.Context, name string, realm access.RealmConfig, 
 	default:
 		err = ParameterError{"type", fmt.Sprintf("second factors of type '%s' cannot be added", w.Type)}
 	}
-	var unfit ParameterError
-	if err != nil && !errors.As(err, &unfit) {
+	if _, isUnfit := errors.AsType[ParameterError](err); err != nil && !isUnfit {
 		err = ParameterError{"value", err.Error()}
 	}
 	if err != nil || added.Question != "" {

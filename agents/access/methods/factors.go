@@ -148,8 +148,7 @@ func (d domain) addFactor(ctx context.Context, c *method.Call) (any, error) {
 	}
 	added, err := d.factors.Add(ctx, name, realm, factor.Wish{Type: c.Values["type"], Description: c.Values["description"], TOTP: c.Values["totp"],
 		Value: c.Values["value"], Challenge: c.Values["challenge"], Site: c.Site})
-	var unfit factor.ParameterError
-	if errors.As(err, &unfit) {
+	if unfit, ok := errors.AsType[factor.ParameterError](err); ok {
 		return nil, method.BadParameter(map[string]string{unfit.Key: unfit.Reason})
 	}
 	if err != nil {

@@ -37,8 +37,7 @@ func (d domain) refuse(ctx context.Context, c *method.Call, name string, err err
 		d.Alarm(fmt.Sprintf("authentication failure; rhost=%s user=%s msg=%s", c.From, oneWord(name), oneLine(err.Error())))
 	}
 	wait.Pause(ctx, d.Late)
-	var limited *method.Refusal
-	if errors.As(err, &limited) {
+	if limited, ok := errors.AsType[*method.Refusal](err); ok {
 		return limited
 	}
 	return method.Unknown

@@ -312,8 +312,8 @@ func (c *Cluster) DaemonOptions(d cephcluster.Daemon) func(name string) string {
 
 // IsTemporary reports whether a command has failed for a reason that may pass by itself.
 func IsTemporary(err error) bool {
-	var waiting *Waiting
-	return errors.As(err, &waiting) || errors.Is(err, client.ErrNoAnswer) || errors.Is(err, client.ErrKeyRefused)
+	_, isWaiting := errors.AsType[*Waiting](err)
+	return isWaiting || errors.Is(err, client.ErrNoAnswer) || errors.Is(err, client.ErrKeyRefused)
 }
 
 // Waiting is the error of a step that is not possible or not safe yet.

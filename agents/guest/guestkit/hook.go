@@ -55,8 +55,7 @@ func (h Hooks) Ask(ctx context.Context, vmid uint32, script string, p Phase) err
 	if err := h.Output.add(vmid, out); err != nil {
 		h.Log.Warn("the hookscript's output cannot be added to the task log", "vmid", vmid, "err", err)
 	}
-	var exit *host.ExitError
-	if errors.As(err, &exit) && exit.Stderr == "" {
+	if exit, ok := errors.AsType[*host.ExitError](err); ok && exit.Stderr == "" {
 		exit.Stderr = out.lastLine()
 	}
 	if errors.Is(err, syscall.ENOEXEC) {

@@ -74,8 +74,7 @@ func (a *Asked) Wanted() map[string]string {
 
 // BadSetting refuses a parameter for what a change of settings has against it.
 func BadSetting(err error) error {
-	var r edit.Refusal
-	if errors.As(err, &r) {
+	if r, ok := errors.AsType[edit.Refusal](err); ok {
 		return method.BadParameter(map[string]string{r.Key: r.Reason})
 	}
 	return err

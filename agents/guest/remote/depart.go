@@ -198,8 +198,7 @@ func (s *sending) finish(ctx context.Context) error {
 		rest = rest[1:]
 	}
 	if _, err := s.line.ask(ctx, command{Cmd: rest[0]}); err != nil {
-		var no refusal
-		if errors.As(err, &no) { // it is not there
+		if _, ok := errors.AsType[refusal](err); ok { // it is not there
 			err = errors.Join(err, s.Keep(keyPhase, leaving))
 		}
 		return err

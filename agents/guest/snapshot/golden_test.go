@@ -98,8 +98,7 @@ func published(err error) string {
 	if err == nil {
 		return ""
 	}
-	var undone *UndoneError
-	if errors.As(err, &undone) {
+	if _, ok := errors.AsType[*UndoneError](err); ok {
 		return err.Error() + "\n\n"
 	}
 	return err.Error() + "\n"

@@ -66,8 +66,7 @@ func TestCreateRemovesWhatItMadeWhenAVolumeFails(t *testing.T) {
 		}
 	}
 	err := s.Create(context.Background(), 100, "s1", true, "")
-	var undone *UndoneError
-	if !errors.As(err, &undone) || err.Error() != "no space" {
+	if _, ok := errors.AsType[*UndoneError](err); !ok || err.Error() != "no space" {
 		t.Errorf("error %v", err)
 	}
 	if w.content != disksVM {

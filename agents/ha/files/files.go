@@ -87,10 +87,10 @@ func (t Tree) Status() (status ha.ManagerStatus, err error) {
 // nothing, and is one of the Mistakes.
 func (t Tree) LRM(node string) (status ha.LRMStatus, err error) {
 	err = t.readJSON(LRMStatus(node), &status)
-	if malformed := (*json.SyntaxError)(nil); errors.As(err, &malformed) {
+	if _, ok := errors.AsType[*json.SyntaxError](err); ok {
 		return ha.LRMStatus{}, Mistakes{err.Error()}
 	}
-	if unfit := (*json.UnmarshalTypeError)(nil); errors.As(err, &unfit) {
+	if _, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		return ha.LRMStatus{}, Mistakes{err.Error()}
 	}
 	status.Timestamp = t.lastRenewal(LRMStatus(node), status.Format, status.Timestamp)

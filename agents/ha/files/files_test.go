@@ -97,8 +97,7 @@ func TestMistakesLeaveTheRest(t *testing.T) {
 	}
 	for _, node := range []string{"n1", "n2"} {
 		l, err := tree.LRM(node)
-		var m Mistakes
-		if !errors.As(err, &m) || l.State != "" || l.Timestamp != 0 {
+		if _, ok := errors.AsType[Mistakes](err); !ok || l.State != "" || l.Timestamp != 0 {
 			t.Errorf("%s: %+v, %v", node, l, err)
 		}
 	}
@@ -106,8 +105,7 @@ func TestMistakesLeaveTheRest(t *testing.T) {
 
 func checkMistakes(t *testing.T, err error, want ...string) {
 	t.Helper()
-	var got Mistakes
-	if !errors.As(err, &got) || !slices.Equal(got, want) {
+	if got, ok := errors.AsType[Mistakes](err); !ok || !slices.Equal(got, want) {
 		t.Errorf("mistakes %q\nwant %q", got, want)
 	}
 }

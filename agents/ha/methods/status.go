@@ -148,8 +148,8 @@ func (d domain) managerStatus(context.Context, *method.Call) (any, error) {
 // configured are the configured resources. Mistakes in them are warnings.
 func (d domain) configured(c *method.Call) (map[string]ha.Resource, error) {
 	all, err := d.Configured()
-	var mistakes files.Mistakes
-	if !errors.As(err, &mistakes) {
+	mistakes, ok := errors.AsType[files.Mistakes](err)
+	if !ok {
 		return all, err
 	}
 	for _, m := range mistakes {

@@ -172,8 +172,7 @@ func (s crmStore) View() (v crm.View, err error) {
 func aside[T any](found *files.Mistakes, read func() (T, error)) func() (T, error) {
 	return func() (T, error) {
 		value, err := read()
-		var m files.Mistakes
-		if errors.As(err, &m) {
+		if m, ok := errors.AsType[files.Mistakes](err); ok {
 			*found, err = append(*found, m...), nil
 		}
 		return value, err

@@ -102,11 +102,11 @@ func (System) Run(ctx context.Context, c Command) ([]byte, error) {
 	if (errors.Is(err, errStillOpen) || errors.Is(err, exec.ErrWaitDelay)) && !c.streamsData() {
 		err = nil
 	}
-	var exit *exec.ExitError
+	exit, hasExited := errors.AsType[*exec.ExitError](err)
 	switch {
 	case ctx.Err() != nil:
 		return stdout.kept, fmt.Errorf("%s: %w", c.Argv[0], ctx.Err())
-	case errors.As(err, &exit):
+	case hasExited:
 		return stdout.kept, &ExitError{Command: c, Code: exit.ExitCode(), Stderr: string(stderr.kept), State: exit.String()}
 	case err != nil:
 		return stdout.kept, lacks(c.Argv[0], err)

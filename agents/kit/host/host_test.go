@@ -23,14 +23,14 @@ func TestRunTellsWhatTheCommandSaid(t *testing.T) {
 		t.Errorf("cat: %q, %v", out, err)
 	}
 	_, err = host.System{}.Run(t.Context(), host.Command{Argv: []string{"ls", "/no such; place"}})
-	var exit *host.ExitError
-	if !errors.As(err, &exit) || exit.Code != 2 || !strings.Contains(err.Error(), "no such; place") {
+	exit, ok := errors.AsType[*host.ExitError](err)
+	if !ok || exit.Code != 2 || !strings.Contains(err.Error(), "no such; place") {
 		t.Errorf("ls of nothing: %v", err)
 	}
 	t.Setenv("PATH", t.TempDir())
 	for program, want := range map[string]string{"no-such-program": "no-such-program is not installed", "vgs": "vgs is not installed: apt install lvm2"} {
 		_, err = (host.System{}).Run(t.Context(), host.Command{Argv: []string{program}})
-		if err == nil || err.Error() != want || errors.As(err, &exit) || !errors.Is(err, exec.ErrNotFound) {
+		if _, hasRun := errors.AsType[*host.ExitError](err); err == nil || err.Error() != want || hasRun || !errors.Is(err, exec.ErrNotFound) {
 			t.Errorf("a program that does not exist: %v; want %s", err, want)
 		}
 	}

@@ -281,8 +281,7 @@ func BadParameter(errors map[string]string) error {
 
 // Misplaced refuses a parameter that a file cannot take, if an error is about its key.
 func Misplaced(err error) error {
-	var wrong *text.Error
-	if errors.As(err, &wrong) && wrong.Key != "" {
+	if wrong, ok := errors.AsType[*text.Error](err); ok && wrong.Key != "" {
 		return BadParameter(map[string]string{wrong.Key: wrong.Message})
 	}
 	return err

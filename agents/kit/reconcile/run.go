@@ -179,8 +179,7 @@ func (r *runner[D, O, A]) apply(ctx context.Context, key string, plan []A) (err 
 		if e := Recover(r.log.With("key", key), func() error { return r.agent.Apply(ctx, key, action) }); e != nil {
 			r.log.Error("action failed", "key", key, "action", action.String(), "err", e)
 			err = errors.Join(err, e)
-			var last *abandoned
-			if errors.As(e, &last) {
+			if _, ok := errors.AsType[*abandoned](e); ok {
 				break
 			}
 		}

@@ -19,8 +19,8 @@ func TestUserAtTheTaskLimitHoldsUpNobodyElse(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	var limit *quota.Error
-	if _, err := asking.Hand(t.Context(), Request{Type: "echo", User: "joe@pve!token"}); !errors.As(err, &limit) || !strings.Contains(limit.Text, "128 unfinished tasks") {
+	_, err := asking.Hand(t.Context(), Request{Type: "echo", User: "joe@pve!token"})
+	if limit, ok := errors.AsType[*quota.Error](err); !ok || !strings.Contains(limit.Text, "128 unfinished tasks") {
 		t.Errorf("got %v, want the limit", err)
 	}
 	if n := len(files(t, o)); n != quota.Tasks {

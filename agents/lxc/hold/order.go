@@ -101,8 +101,7 @@ const program = "pvecontainer"
 
 // said is the program's own error, if it has said one.
 func said(err error) error {
-	var exit *host.ExitError
-	if errors.As(err, &exit) && strings.TrimSpace(exit.Stderr) != "" {
+	if exit, ok := errors.AsType[*host.ExitError](err); ok && strings.TrimSpace(exit.Stderr) != "" {
 		return errors.New(strings.TrimSpace(exit.Stderr))
 	}
 	return err

@@ -90,8 +90,10 @@ func answer(c *net.UnixConn) error {
 	}
 	m.Response.ID, m.Response.Value, m.Response.Error, m.Response.Flags = m.Call.ID, 0, 0, 0
 	if err := (caller{proc: fmt.Sprintf("/proc/self/fd/%d/", fds[0]), memory: fds[1]}).mknodat(m.arguments()); err != nil {
-		errno := unix.EPERM
-		errors.As(err, &errno)
+		errno, ok := errors.AsType[unix.Errno](err)
+		if !ok {
+			errno = unix.EPERM
+		}
 		m.Response.Error = -int32(errno)
 	}
 	return binary.Write(c, binary.NativeEndian, m)

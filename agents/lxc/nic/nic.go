@@ -147,8 +147,7 @@ func RemoveOf(ctx context.Context, vmid uint32, key string) error {
 // Remove takes a NIC away by the name of the node's end, if it is there.
 func Remove(ctx context.Context, name string) error {
 	link, err := netlink.LinkByName(name)
-	var gone netlink.LinkNotFoundError
-	if errors.As(err, &gone) {
+	if _, ok := errors.AsType[netlink.LinkNotFoundError](err); ok {
 		return bridgeport.New().Unplug(ctx, name)
 	}
 	if err == nil {

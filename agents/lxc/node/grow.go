@@ -93,8 +93,9 @@ func (d Disks) Fit(ctx context.Context, volume string) error {
 	}
 	system := host.System{}
 	_, err = system.Run(ctx, OnFileSystem(path, "e2fsck", "-f", "-p"))
-	var exit *host.ExitError
-	if err != nil && !(errors.As(err, &exit) && exit.Code == 1) { // which says that something was mended
+	exit, hasExited := errors.AsType[*host.ExitError](err)
+	wasMended := hasExited && exit.Code == 1
+	if err != nil && !wasMended {
 		return err
 	}
 	_, err = system.Run(ctx, OnFileSystem(path, "resize2fs"))

@@ -19,9 +19,9 @@ func find(name string) (netlink.Link, error) {
 		return nil, nil
 	}
 	link, err := netlink.LinkByName(name)
-	var gone netlink.LinkNotFoundError
+	_, isGone := errors.AsType[netlink.LinkNotFoundError](err)
 	switch {
-	case errors.As(err, &gone):
+	case isGone:
 		return nil, nil
 	case err != nil:
 		return nil, fmt.Errorf("link %s: %w", name, err)

@@ -112,8 +112,7 @@ func (b Bridges) switched(ctx context.Context, link string) error {
 		return fmt.Errorf("'%s' is not a Linux bridge, and Open vSwitch is not responding", link)
 	}
 	_, err := b.vsctl(ctx, "br-exists", link)
-	var exit *host.ExitError
-	if errors.As(err, &exit) && exit.Code == 2 {
+	if exit, ok := errors.AsType[*host.ExitError](err); ok && exit.Code == 2 {
 		return fmt.Errorf("'%s' is neither a Linux bridge nor an Open vSwitch bridge", link)
 	}
 	return err

@@ -260,8 +260,7 @@ func (d domain) revert(ctx context.Context, _ *method.Call) error {
 
 // refusal says which parameter of a change is at fault.
 func refusal(err error) error {
-	var wrong *interfaces.Error
-	if errors.As(err, &wrong) {
+	if wrong, ok := errors.AsType[*interfaces.Error](err); ok {
 		return &method.Refusal{Status: http.StatusBadRequest, Text: wrong.Error(), Errors: map[string]string{wrong.Key: wrong.Interface + ": " + wrong.Message}}
 	}
 	return err

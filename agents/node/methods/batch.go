@@ -46,8 +46,7 @@ func (d domain) execute(ctx context.Context, c *method.Call) (any, error) {
 		r := method.Record{"status": http.StatusOK, "data": method.Data(data)}
 		if err != nil {
 			r = method.Record{"status": http.StatusInternalServerError, "message": err.Error()}
-			var refusal *method.Refusal
-			if errors.As(err, &refusal) {
+			if refusal, ok := errors.AsType[*method.Refusal](err); ok {
 				r["status"] = refusal.Status
 			}
 		}

@@ -88,10 +88,10 @@ func (p *Play) Do(t *testing.T, s Step) {
 	got, err := p.call(t, s)
 	switch {
 	case s.MustFail || len(s.Blockers) > 0:
-		var blocked *storage.BlockedError
+		blocked, isBlocked := errors.AsType[*storage.BlockedError](err)
 		if err == nil {
 			t.Errorf("%s %s did not fail", s.Call, s.Volid)
-		} else if len(s.Blockers) > 0 && (!errors.As(err, &blocked) || !slices.Equal(blocked.Blockers, s.Blockers)) {
+		} else if len(s.Blockers) > 0 && (!isBlocked || !slices.Equal(blocked.Blockers, s.Blockers)) {
 			t.Errorf("%s %s: %v; want blockers %q", s.Call, s.Volid, err, s.Blockers)
 		}
 		return

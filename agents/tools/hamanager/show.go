@@ -91,8 +91,8 @@ func (t tool) configured(c *cli.Call) (map[string]ha.Resource, error) {
 
 // warn prints mistakes and returns every other error.
 func warn(c *cli.Call, err error) error {
-	var mistakes files.Mistakes
-	if !errors.As(err, &mistakes) {
+	mistakes, ok := errors.AsType[files.Mistakes](err)
+	if !ok {
 		return err
 	}
 	for _, m := range mistakes {

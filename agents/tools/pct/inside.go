@@ -135,8 +135,7 @@ func (p Node) run(ctx context.Context, c *cli.Call, in io.Reader, out io.Writer,
 	cmd := exec.CommandContext(ctx, program, append([]string{"--lxcpath", p.Path, "--name", id(c)}, args...)...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = in, out, c.Err
 	err := host.WithUmask(p.Umask, cmd.Run)
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		return &cli.Coded{Code: max(1, exit.ExitCode()), Err: job.Wording("")} // who ended so has said why
 	}
 	return err

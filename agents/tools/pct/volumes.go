@@ -333,8 +333,7 @@ func (p Node) fsck(ctx context.Context, c *cli.Call) error {
 	return p.node().WithLock(ctx, n, func(conf.Files) error {
 		said, err := host.System{}.Run(ctx, node.OnFileSystem(path, argv...))
 		fmt.Fprintf(c.Out, "%s", said)
-		var exit *host.ExitError
-		if errors.As(err, &exit) && exit.Code == 1 { // it has mended something
+		if exit, ok := errors.AsType[*host.ExitError](err); ok && exit.Code == 1 { // it has mended something
 			return nil
 		}
 		return err

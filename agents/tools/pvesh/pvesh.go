@@ -101,8 +101,7 @@ func (p Node) ask(ctx context.Context, c *cli.Call, verb, path string) (*method.
 			values[name] = value
 		}
 	}
-	var unfit *method.Refusal
-	if errors.As(m.Accept(&method.Call{Values: maps.Clone(values), Lists: maps.Clone(c.Lists)}), &unfit) {
+	if unfit, ok := errors.AsType[*method.Refusal](m.Accept(&method.Call{Values: maps.Clone(values), Lists: maps.Clone(c.Lists)})); ok {
 		name := slices.Min(slices.Collect(maps.Keys(unfit.Errors)))
 		return nil, nil, cli.Refused(name, unfit.Errors[name])
 	}

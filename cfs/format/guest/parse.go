@@ -258,7 +258,6 @@ func readText(p *schema.Property, value string) (string, *schema.Error) {
 	if p.Format.IsZero() {
 		return quotedForm.ReplaceAllString(value, "$1"), nil
 	}
-	var refusal *schema.Error
-	errors.As(p.Format.Check(value), &refusal)
+	refusal, _ := errors.AsType[*schema.Error](p.Format.Check(value))
 	return value, refusal
 }

@@ -67,8 +67,7 @@ func TestWhatCannotBe(t *testing.T) {
 		"iface eth0\niface vmbr0\niface bond0\n bond-slaves vmbr0":                     "bond0: slaves: vmbr0 is of type bridge, but only physical network cards can be members of a bond",
 	} {
 		_, err := Parse(text, nil).Encode()
-		var wrong *Error
-		if !errors.As(err, &wrong) || err.Error() != want {
+		if _, ok := errors.AsType[*Error](err); !ok || err.Error() != want {
 			t.Errorf("%q: %v, want %s", text, err, want)
 		}
 	}

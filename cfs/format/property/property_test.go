@@ -25,8 +25,7 @@ func TestSplitKeepsOrderAndPlace(t *testing.T) {
 func TestSplitRefusesHalfAPair(t *testing.T) {
 	for text, column := range map[string]int{"a=b,=c": 5, "a=": 1, "x,y=": 3} {
 		_, err := Split(text)
-		var syntax *SyntaxError
-		if !errors.As(err, &syntax) || syntax.Column != column {
+		if syntax, ok := errors.AsType[*SyntaxError](err); !ok || syntax.Column != column {
 			t.Errorf("%q: error %v at %v, want column %d", text, err, syntax, column)
 		}
 	}

@@ -177,8 +177,8 @@ func (f Format) check(path, value string) *Error {
 		return err
 	}
 	err := CheckFormat(f.Name, value)
-	var refusal *Error
-	if err != nil && !errors.As(err, &refusal) {
+	refusal, isRefusal := errors.AsType[*Error](err)
+	if err != nil && !isRefusal {
 		refusal = refuse("%s", err)
 	}
 	return refusal

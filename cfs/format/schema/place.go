@@ -10,8 +10,8 @@ import (
 // Place completes at, the place where a value begins, with the reason for
 // which the value was refused and the place inside it.
 func Place(err error, at text.Error) text.Error {
-	var refusal *Error
-	if !errors.As(err, &refusal) {
+	refusal, ok := errors.AsType[*Error](err)
+	if !ok {
 		at.Message = strings.TrimSpace(err.Error())
 		return at
 	}

@@ -54,8 +54,8 @@ func TestCheckSaysWhatIsExpected(t *testing.T) {
 
 func TestRefusalNamesInnerKeyAndColumn(t *testing.T) {
 	p := Nested(Keys{"v": Text().Bare(), "size": Named("disk-size")})
-	var refusal *Error
-	if !errors.As(p.Check("x,size=big"), &refusal) {
+	refusal, ok := errors.AsType[*Error](p.Check("x,size=big"))
+	if !ok {
 		t.Fatal("not refused")
 	}
 	if refusal.Key != "size" || refusal.Column != 3 || refusal.Reason != "value does not look like a valid disk size: big" {

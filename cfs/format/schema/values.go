@@ -39,8 +39,7 @@ func (k Keys) read(value string) (Values, map[string]int, *Error) {
 	parts, err := property.Split(value)
 	if err != nil {
 		refusal := refuse("%s\n", err)
-		var syntax *property.SyntaxError
-		if errors.As(err, &syntax) {
+		if syntax, ok := errors.AsType[*property.SyntaxError](err); ok {
 			refusal.Column = syntax.Column
 		}
 		refusal.Reason = err.Error()

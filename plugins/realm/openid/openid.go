@@ -106,9 +106,9 @@ func (r Realm) Claims(ctx context.Context, v access.Visit, code string) (map[str
 		return nil, errors.New("the OpenID provider's response contains no ID token; check that the scope 'openid' is allowed")
 	}
 	said, err := p.Verifier(&oidc.Config{ClientID: c.ClientID}).Verify(ctx, text)
-	var expired *oidc.TokenExpiredError
+	_, hasExpired := errors.AsType[*oidc.TokenExpiredError](err)
 	switch {
-	case errors.As(err, &expired):
+	case hasExpired:
 		return nil, fmt.Errorf("%w: is this node's clock right?", err)
 	case err != nil:
 		return nil, err

@@ -53,8 +53,7 @@ func (r Realm) Authenticate(ctx context.Context, name, password string) error {
 		argv = append(argv, r.config)
 	}
 	_, err := r.Run.Run(ctx, host.Command{Argv: argv, Stdin: []byte(password + "\x00")})
-	var refused *host.ExitError
-	if errors.As(err, &refused) && refused.Code == 1 {
+	if refused, ok := errors.AsType[*host.ExitError](err); ok && refused.Code == 1 {
 		return fmt.Errorf("%w: %s", errInvalid, strings.TrimSpace(refused.Stderr))
 	}
 	return err
@@ -66,8 +65,7 @@ func (r Realm) authenticateLocal(ctx context.Context, name, password string) err
 		no    error
 	}{{"nonull", errInvalid}, {"chkexpiry", errors.New("account or password expired")}} {
 		_, err := r.Run.Run(ctx, host.Command{Argv: []string{checker, name, ask.about}, Stdin: []byte(password + "\x00")})
-		var refused *host.ExitError
-		if errors.As(err, &refused) {
+		if _, ok := errors.AsType[*host.ExitError](err); ok {
 			return ask.no
 		}
 		if err != nil {

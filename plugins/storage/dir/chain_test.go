@@ -105,8 +105,8 @@ func TestStatesOfAChainAreFiles(t *testing.T) {
 	if err := c.Snapshot(t.Context(), c.c, c.v, "two"); err == nil {
 		t.Error("a name was used twice")
 	}
-	var blocked *storage.BlockedError
-	if err := c.RollbackPossible(t.Context(), c.c, c.v, "one"); !errors.As(err, &blocked) || fmt.Sprint(blocked.Blockers) != "[two three]" {
+	err = c.RollbackPossible(t.Context(), c.c, c.v, "one")
+	if blocked, ok := errors.AsType[*storage.BlockedError](err); !ok || fmt.Sprint(blocked.Blockers) != "[two three]" {
 		t.Errorf("rollback to the oldest: %v", err)
 	}
 	if err := c.Rollback(t.Context(), c.c, c.v, "two"); err == nil {

@@ -218,8 +218,7 @@ const leaked = 3
 func (p Plugin) check(ctx context.Context, format, path string) error {
 	argv := []string{"qemu-img", "check", "-q", "-f", format, path}
 	_, err := p.Run.Run(ctx, host.Command{Argv: argv, Confine: &confine.Files{Read: []string{path}}})
-	var exit *host.ExitError
-	if errors.As(err, &exit) && exit.Code == leaked {
+	if exit, ok := errors.AsType[*host.ExitError](err); ok && exit.Code == leaked {
 		return nil
 	}
 	return err

@@ -126,7 +126,7 @@ func (a *Agent) problems(o Observed) (byVNet map[string][]string, general []stri
 			retry = f.Retry
 		}
 		for _, err := range unjoin(f.Err) {
-			if p := (links.Problem{}); errors.As(err, &p) {
+			if p, ok := errors.AsType[links.Problem](err); ok {
 				note(p.Error(), users[p.Link])
 			} else {
 				note(action.Object+": "+strings.Join(strings.Fields(err.Error()), " "), action.vnets)

@@ -98,8 +98,8 @@ func TestConversation(t *testing.T) {
 	if err := c.Run(t.Context(), "guest-ping", nil, nil); err != nil {
 		t.Error(err)
 	}
-	var refused *Error
-	if err := c.Run(t.Context(), "guest-dance", nil, nil); !errors.As(err, &refused) || refused.Class != "CommandNotFound" {
+	err = c.Run(t.Context(), "guest-dance", nil, nil)
+	if refused, ok := errors.AsType[*Error](err); !ok || refused.Class != "CommandNotFound" {
 		t.Errorf("%v", err)
 	}
 	pid, err := c.Exec(t.Context(), []string{"/bin/cat", "-A", "-"}, []byte("in\x00put"))

@@ -57,8 +57,7 @@ func TestRunDecodesReplies(t *testing.T) {
 		t.Errorf("query-status = %+v, %v", status, err)
 	}
 	err := m.Run(t.Context(), "device_del", map[string]any{"id": "nothing"}, nil)
-	var refused *Error
-	if !errors.As(err, &refused) || refused.Class != "DeviceNotFound" {
+	if refused, ok := errors.AsType[*Error](err); !ok || refused.Class != "DeviceNotFound" {
 		t.Errorf("device_del of nothing: %v", err)
 	}
 }

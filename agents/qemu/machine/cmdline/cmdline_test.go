@@ -235,8 +235,7 @@ func TestWhatCannotBeHonouredNamesItsKey(t *testing.T) {
 	} {
 		host, volume := plain()
 		_, err := build(host, volume, c.config)
-		var about *cmdline.KeyError
-		if !errors.As(err, &about) || about.Key != c.key {
+		if about, ok := errors.AsType[*cmdline.KeyError](err); !ok || about.Key != c.key {
 			t.Errorf("%q: %v, want an error about %s", c.config, err, c.key)
 		}
 	}

@@ -32,8 +32,7 @@ func TestSizes(t *testing.T) {
 		_, err1 := c.Topology()
 		_, err2 := c.MemoryMB()
 		_, err3 := c.HugePageMB()
-		var about *KeyError
-		if !errors.As(errors.Join(err1, err2, err3), &about) || about.Key != key {
+		if about, ok := errors.AsType[*KeyError](errors.Join(err1, err2, err3)); !ok || about.Key != key {
 			t.Errorf("%v: %v", c, about)
 		}
 	}

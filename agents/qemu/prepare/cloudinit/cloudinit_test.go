@@ -140,8 +140,7 @@ func TestSnippetsReplacePartsAndErrorsNameTheirKey(t *testing.T) {
 		"sshkeys":   {"sshkeys": "%zz"},
 	} {
 		_, err := Make(100, c, node)
-		var about *config.KeyError
-		if !errors.As(err, &about) || about.Key != key {
+		if about, ok := errors.AsType[*config.KeyError](err); !ok || about.Key != key {
 			t.Errorf("%v, want an error about %s", err, key)
 		}
 	}

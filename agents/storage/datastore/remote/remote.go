@@ -97,8 +97,7 @@ func (s *Store) about(err error) error {
 
 // known is an error that callers can tell from others, if the server means one.
 func known(err error) error {
-	var refused *endpoint.Refused
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*endpoint.Refused](err); ok {
 		switch refused.Code {
 		case http.StatusNotFound:
 			return fmt.Errorf("%w: %w", fs.ErrNotExist, err)

@@ -45,8 +45,7 @@ func (s session) PreviousIndex(ctx context.Context, name string) (*index.Index, 
 // absent makes fs.ErrNotExist of a refusal: the server does not say why it has no last
 // snapshot that can be used.
 func absent(err error) error {
-	var refused *endpoint.Refused
-	if errors.As(err, &refused) {
+	if _, ok := errors.AsType[*endpoint.Refused](err); ok {
 		return fmt.Errorf("%w: %w", fs.ErrNotExist, err)
 	}
 	return err

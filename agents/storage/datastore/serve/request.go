@@ -124,12 +124,12 @@ func forbidden(format string, a ...any) error {
 
 // status is the one by which clients tell an error from others.
 func status(err error) int {
-	var r *refusal
-	var judged *method.Refusal
+	r, isRefused := errors.AsType[*refusal](err)
+	judged, isJudged := errors.AsType[*method.Refusal](err)
 	switch {
-	case errors.As(err, &r):
+	case isRefused:
 		return r.status
-	case errors.As(err, &judged):
+	case isJudged:
 		return judged.Status
 	case errors.Is(err, fs.ErrNotExist):
 		return http.StatusNotFound

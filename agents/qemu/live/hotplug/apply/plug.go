@@ -77,8 +77,7 @@ func (m Machine) try(ctx context.Context, command string, args map[string]any) e
 
 // refused returns QEMU's refusal of a command, if that is what err is.
 func refused(err error) *monitor.Error {
-	var e *monitor.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*monitor.Error](err); ok {
 		return e
 	}
 	return nil
