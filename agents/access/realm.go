@@ -137,12 +137,12 @@ func readRealm(s section.Parsed) RealmConfig {
 // RealmOf returns the realm of a user, with its configuration, and the user's
 // name in it.
 func (r Realms) RealmOf(tree, id string) (realm Realm, config RealmConfig, name string, err error) {
-	at := strings.LastIndex(id, "@")
-	if at < 0 {
+	name, realmName, found := strings.CutLast(id, "@")
+	if !found {
 		return nil, config, "", fmt.Errorf("'%s' is not a valid user ID: expected name@realm", id)
 	}
-	realm, config, err = r.Named(tree, id[at+1:])
-	return realm, config, id[:at], err
+	realm, config, err = r.Named(tree, realmName)
+	return realm, config, name, err
 }
 
 // Named returns the realm of a name, with its configuration.
@@ -249,7 +249,7 @@ func (r Rules) spelling(realm RealmConfig, name string) (string, error) {
 			if found != "" {
 				return "", fmt.Errorf("the user names '%s' and '%s' differ only in case, and this realm ignores case; remove one of them", found, id)
 			}
-			found = id[:strings.LastIndex(id, "@")]
+			found, _, _ = strings.CutLast(id, "@")
 		}
 	}
 	return cmp.Or(found, name), nil

@@ -37,11 +37,10 @@ var errNoTokenID = errors.New("no tokenid specified")
 
 // verifySecret returns the token that "name@realm!token=SECRET" proves.
 func (a *Authenticator) verifySecret(value string) (Caller, error) {
-	at := strings.LastIndex(value, "=")
-	if at < 0 {
+	id, secret, found := strings.CutLast(value, "=")
+	if !found {
 		return Caller{}, errNoTokenID
 	}
-	id, secret := value[:at], value[at+1:]
 	secrets, err := a.secrets.Read(filepath.Join(a.tree, user.TokenFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return Caller{}, err

@@ -101,7 +101,7 @@ func (d domain) mayReplace(c *method.Call, o object, name string, before, after 
 // place that they get.
 func (d domain) place(verb, at string) string {
 	if verb == "POST" && method.Find(d.Methods(), "POST "+at) == nil {
-		at = at[:strings.LastIndexByte(at, '/')]
+		at, _, _ = strings.CutLast(at, "/")
 	}
 	return verb + " " + at
 }

@@ -121,8 +121,8 @@ func (c Catalog) vacant(ctx context.Context, at Located, rename bool) (Located, 
 	dir := at.Volume.Name[:strings.LastIndexByte(at.Volume.Name, '/')+1]
 	prefix, _, _ := strings.Cut(at.Volume.File, "-")
 	extension := ""
-	if i := strings.LastIndexByte(at.Volume.File, '.'); i >= 0 {
-		extension = at.Volume.File[i:]
+	if _, after, found := strings.CutLast(at.Volume.File, "."); found {
+		extension = "." + after
 	}
 	file, err := FreeName(prefix, at.Volume.VMID, extension, files)
 	if err != nil {
@@ -146,10 +146,7 @@ func (c Catalog) Receivable(storageID string, vmid uint32, o Offer) (id, form st
 	if err != nil {
 		return "", "", err
 	}
-	stem := o.File
-	if i := strings.LastIndexByte(stem, '.'); i >= 0 {
-		stem = stem[:i]
-	}
+	stem, _, _ := strings.CutLast(o.File, ".")
 	for _, name := range []string{fmt.Sprintf("%d/%s.%s", vmid, stem, o.Format), fmt.Sprintf("%d/%s.raw", vmid, stem), stem} {
 		v, err := plugin.Parse(name)
 		if err != nil || v.VMID != vmid || v.Content != Images || v.Base != "" {

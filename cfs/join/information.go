@@ -87,11 +87,10 @@ func NewToken(secret []byte, until time.Time) (string, error) {
 
 // CheckToken says whether a token was made with secret and has not expired.
 func CheckToken(secret []byte, token string, now time.Time) error {
-	end := strings.LastIndexByte(token, '.')
-	if end < 0 || len(token) > 256 {
+	head, mac, found := strings.CutLast(token, ".")
+	if !found || len(token) > 256 {
 		return errors.New("the join token is malformed: copy the whole output of 'pvecm joininfo'")
 	}
-	head, mac := token[:end], token[end+1:]
 	if !hmac.Equal([]byte(mac), []byte(tokenMAC(secret, head))) {
 		return errors.New("the join token was not issued by this cluster: run 'pvecm joininfo' on one of its members")
 	}

@@ -61,7 +61,8 @@ func (a *authors) sign(node string, caller *fuse.InHeader, name string) string {
 func threadStart(thread uint32) string {
 	const start = 22 - 3                                                                // of the fields behind the name, which may hold anything; see proc(5)
 	text, _ := os.ReadFile("/proc/" + strconv.FormatUint(uint64(thread), 10) + "/stat") // empty for one that has ended
-	fields := strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:]))
+	_, afterName, _ := strings.CutLast(string(text), ")")
+	fields := strings.Fields(afterName)
 	if len(fields) <= start {
 		return ""
 	}

@@ -16,7 +16,8 @@ import (
 func (fs ProcFS) IsDying(p Process) bool {
 	const flagsField, exiting = 6, 0x4 // counted from the state; PF_EXITING
 	stat, _ := os.ReadFile(fs.path(p.PID, "stat"))
-	if fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:])); len(fields) > flagsField {
+	_, afterName, _ := strings.CutLast(string(stat), ")")
+	if fields := strings.Fields(afterName); len(fields) > flagsField {
 		if flags, _ := strconv.ParseUint(fields[flagsField], 10, 64); flags&exiting != 0 {
 			return true
 		}

@@ -291,7 +291,8 @@ func (fs ProcFS) stat(pid int) (stat, error) {
 
 func parseStat(text string) (s stat, err error) {
 	// The name before the last parenthesis may hold anything, blanks included.
-	fields := strings.Fields(text[strings.LastIndexByte(text, ')')+1:])
+	_, afterName, _ := strings.CutLast(text, ")")
+	fields := strings.Fields(afterName)
 	if len(fields) <= fieldPages {
 		return stat{}, fmt.Errorf("the process's stat file in /proc has only %d fields", len(fields))
 	}

@@ -55,8 +55,8 @@ func parse(content string) (all []Source, problems []text.Error) {
 
 func parseSource(words []string) (s Source, reason string) {
 	s.At = strings.TrimRight(words[0], "/")
-	if cut := strings.LastIndexByte(s.At, '/'); cut > 0 && !strings.HasSuffix(s.At[:cut], "/") && strings.HasSuffix(strings.TrimSuffix(s.At, ".gz"), ".dat") {
-		s.At, s.Index = s.At[:cut], strings.TrimSuffix(s.At[cut+1:], ".gz")
+	if dir, file, found := strings.CutLast(s.At, "/"); found && dir != "" && !strings.HasSuffix(dir, "/") && strings.HasSuffix(strings.TrimSuffix(s.At, ".gz"), ".dat") {
+		s.At, s.Index = dir, strings.TrimSuffix(file, ".gz")
 	}
 	if len(words) > 1 {
 		s.Keyring = words[1]

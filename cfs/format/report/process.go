@@ -33,7 +33,8 @@ func startOf(pid string) (string, error) {
 		return "", nil
 	}
 	const state, start = 0, 19 // among the fields after the name; see proc_pid_stat(5)
-	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
+	_, afterName, _ := bytes.CutLast(stat, []byte(")"))
+	fields := strings.Fields(string(afterName))
 	if len(fields) <= start || fields[state] == "Z" {
 		return "", err
 	}

@@ -67,7 +67,8 @@ func Parts(key, value string) (parts []string) {
 	}
 	// A password with an unescaped slash or blank makes the URL invalid, and is still one.
 	if _, rest, _ := strings.Cut(value, "://"); key == "url" && strings.Contains(rest, "@") {
-		parts = slices.Insert(parts, 0, rest[:strings.LastIndexByte(rest, '@')])
+		credentials, _, _ := strings.CutLast(rest, "@")
+		parts = slices.Insert(parts, 0, credentials)
 	}
 	return slices.DeleteFunc(parts, func(part string) bool { return part == Mask })
 }

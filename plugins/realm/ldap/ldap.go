@@ -119,7 +119,8 @@ func (r Realm) findPrincipal(c *connection, id string) (access.Entry, error) {
 	base = cmp.Or(domainOfDN.FindString(base), base)
 	e, err := r.findBy(c, base, "userPrincipalName", id)
 	if errors.Is(err, errNoUser) {
-		return r.findBy(c, base, "sAMAccountName", id[:strings.LastIndex(id, "@")])
+		account, _, _ := strings.CutLast(id, "@")
+		return r.findBy(c, base, "sAMAccountName", account)
 	}
 	return e, err
 }

@@ -51,8 +51,8 @@ const copyPrefix = "verb-"
 
 // CopyFileName names a protocol node below a copy that is added by itself. The role has at most three letters.
 func CopyFileName(copied, role string) string {
-	key := strings.LastIndexByte(copied, '-')
-	return copied[:key] + copyFileInfix + role + copied[key:]
+	prefix, key, _ := strings.CutLast(copied, "-")
+	return prefix + copyFileInfix + role + "-" + key
 }
 
 const copyFileInfix = "-file-"

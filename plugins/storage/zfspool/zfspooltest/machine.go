@@ -109,10 +109,7 @@ func (m *Machine) add(name string, d *Dataset) (string, error) {
 }
 
 func bytesOf(text string) int64 {
-	_, text, _ = strings.Cut("="+text, "=")
-	if i := strings.LastIndexByte(text, '='); i >= 0 {
-		text = text[i+1:]
-	}
+	_, text, _ = strings.CutLast("="+text, "=")
 	n, err := strconv.ParseInt(strings.TrimSuffix(text, "k"), 10, 64)
 	if err != nil {
 		return 0
