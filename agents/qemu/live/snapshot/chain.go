@@ -9,11 +9,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
-	"etcpve/agents/kit/wait"
 	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/qemu/machine/blockdev"
+	"etcpve/agents/qemu/verbs/blockjob"
 	"etcpve/agents/storage/image"
 )
 
@@ -219,47 +218,39 @@ func (c *chainedDisk) merge(ctx context.Context, i int, above, node string) erro
 	if err != nil {
 		return err
 	}
-	args := map[string]any{"job-id": "snapshot-" + c.drive.Key, "device": above, "auto-dismiss": false}
+	id := "snapshot-" + c.drive.Key
+	args := map[string]any{"job-id": id, "device": above, "auto-dismiss": false}
 	if below != "" {
 		maps.Copy(args, map[string]any{"base-node": below, "backing-file": backing})
 	}
 	c.Say("merging '%s' into '%s'", filepath.Base(c.files[i]), filepath.Base(c.files[i-1]))
-	return c.stream(ctx, args)
+	return c.stream(ctx, id, args)
 }
 
-// A blockJob is a job as QEMU tells of it.
-type blockJob struct{ ID, Status, Error string }
-
-// jobPoll is how often a block job is looked at.
-const jobPoll = 100 * time.Millisecond
-
 // stream runs the block job and waits for its end.
-func (c *chainedDisk) stream(ctx context.Context, args map[string]any) error {
-	id := args["job-id"]
+func (c *chainedDisk) stream(ctx context.Context, id string, args map[string]any) error {
 	if err := c.command(ctx, "block-stream", args); err != nil {
 		return err
 	}
-	for {
-		var jobs []blockJob
-		if err := c.Command(ctx, c.VM, "query-jobs", nil, &jobs); err != nil {
-			return err
+	jobs := blockjob.Set{Prefix: id, Talk: func(ctx context.Context, command string, args map[string]any, result any) error {
+		return c.Command(ctx, c.VM, command, args, result)
+	}}
+	var job blockjob.Progress
+	err := jobs.Await(ctx, func(p blockjob.Progress) (bool, error) {
+		if p.ID != id { // the name for scsi10 begins with that for scsi1
+			return true, nil
 		}
-		n := slices.IndexFunc(jobs, func(j blockJob) bool { return j.ID == id })
-		switch {
-		case n < 0:
-			return fmt.Errorf("QEMU's disk job %s has disappeared before it was complete", id)
-		case jobs[n].Status == "concluded":
-			err := c.command(ctx, "job-dismiss", map[string]any{"id": id})
-			if jobs[n].Error != "" {
-				err = fmt.Errorf("block job %s: %s", id, jobs[n].Error)
-			}
-			return err
-		}
-		if wait.Sleep(ctx, jobPoll) != nil {
-			_ = c.command(context.WithoutCancel(ctx), "block-job-cancel", map[string]any{"device": id, "force": true})
-			return ctx.Err()
-		}
+		job = p
+		return p.Status == "concluded", nil
+	}, nil)
+	switch {
+	case err != nil:
+	case job.Status != "concluded":
+		err = fmt.Errorf("QEMU's disk job %s has disappeared before it was complete", id)
+	case job.Error != "":
+		err = fmt.Errorf("block job %s: %s", id, job.Error)
 	}
+	return cmp.Or(err, jobs.Cancel(context.WithoutCancel(ctx))) // it also dismisses a job that has ended
 }
 
 // onChain does a step on a volume that QEMU has open.
