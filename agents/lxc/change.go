@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/identity"
 	"etcpve/agents/lxc/hold"
 	"etcpve/agents/lxc/live"
@@ -41,7 +42,7 @@ func (a *Agent) change(ctx context.Context, vmid uint32, action Action) error {
 	}
 	if c.Do == live.Unplug && guest.IsVolume(layout.LXC, c.Key) {
 		if err := a.checkReplacement(ctx, action.Desired, r.Config, c.Key); err != nil {
-			return &settings.KeyError{Key: c.Key, Err: fmt.Errorf("%s: %w", c, err)}
+			return changeError(c, err)
 		}
 	}
 	want := maps.Clone(r.Config)
@@ -52,7 +53,7 @@ func (a *Agent) change(ctx context.Context, vmid uint32, action Action) error {
 	after := record.Record{Config: want}.Section()
 	busy, err := a.changeOn(ctx, vmid, r, c, after)
 	if err != nil {
-		return &settings.KeyError{Key: c.Key, Err: fmt.Errorf("%s: %w", c, err)}
+		return changeError(c, err)
 	}
 	if busy {
 		a.holdOn(vmid, c.Key)
@@ -68,6 +69,14 @@ func (a *Agent) change(ctx context.Context, vmid uint32, action Action) error {
 		r.SetConfig(want)
 		r.Warnings = warnOfDHCP(r.Warnings, c, want)
 	})
+}
+
+// changeError names the key and the change that has failed.
+func changeError(c live.Change, err error) error {
+	if c.Do == live.Plug || c.Do == live.Unplug {
+		return &settings.KeyError{Key: c.Key, Err: guestkit.PlugError{Verb: string(c.Do), Key: c.Key, Cause: err}}
+	}
+	return &settings.KeyError{Key: c.Key, Err: fmt.Errorf("%s: %w", c, err)}
 }
 
 // warnOfDHCP keeps a warning for each hot-plugged NIC whose address the container has to ask for.

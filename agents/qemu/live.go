@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/live/hotplug"
 	"etcpve/agents/qemu/live/hotplug/apply"
@@ -111,6 +112,15 @@ func (a *Agent) change(ctx context.Context, vmid uint32, action Action) error {
 	return a.changeOn(ctx, vmid, machine, action)
 }
 
+// changeError names the key and the change that has failed.
+func changeError(c hotplug.Action, err error) error {
+	verb, _, _ := strings.Cut(string(c.Do), " ")
+	if verb == "hot-plug" || verb == "hot-unplug" {
+		return &cmdline.KeyError{Key: c.Key, Err: guestkit.PlugError{Verb: verb, Key: c.Key, Cause: err}}
+	}
+	return &cmdline.KeyError{Key: c.Key, Err: fmt.Errorf("%s: %w", c, err)}
+}
+
 func (a *Agent) changeOn(ctx context.Context, vmid uint32, machine apply.Machine, action Action) error {
 	c := action.Change
 	if c.Do == hotplug.PlugDisk {
@@ -125,7 +135,7 @@ func (a *Agent) changeOn(ctx context.Context, vmid uint32, machine apply.Machine
 	}
 	if c.Do == hotplug.UnplugDisk {
 		if err := a.checkReplacement(ctx, action.Desired, vmid, c.Key); err != nil {
-			return &cmdline.KeyError{Key: c.Key, Err: fmt.Errorf("%s: %w", c, err)}
+			return changeError(c, err)
 		}
 	}
 	run := machine.Apply
@@ -134,7 +144,7 @@ func (a *Agent) changeOn(ctx context.Context, vmid uint32, machine apply.Machine
 	}
 	done, err := run(ctx, c)
 	if err != nil {
-		return &cmdline.KeyError{Key: c.Key, Err: fmt.Errorf("%s: %w", c, err)}
+		return changeError(c, err)
 	}
 	if !done {
 		return nil

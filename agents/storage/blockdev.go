@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -260,6 +261,9 @@ func (c Catalog) Size(ctx context.Context, text string) (int64, error) {
 		return 0, at.unsupported("volume size queries")
 	}
 	bytes, err := hang.Call(ctx, at.guarded(), func(ctx context.Context) (int64, error) { return s.Size(ctx, at.Config, at.Volume) })
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0, fmt.Errorf("volume '%s': %w", at.ID, err)
+	}
 	if err != nil {
 		return 0, fmt.Errorf("volume '%s': size: %w", at.ID, err)
 	}

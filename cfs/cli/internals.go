@@ -7,7 +7,7 @@ import (
 	"etcpve/cfs/format/lazyregexp"
 )
 
-// internals maps error messages of Go's libraries, QEMU and liblxc to the text that is shown instead.
+// internals maps error messages of Go's libraries to the text that is shown instead.
 var internals = []struct {
 	pattern *lazyregexp.Regexp
 	meaning string
@@ -28,15 +28,7 @@ var internals = []struct {
 	{lazyregexp.New(`json: cannot unmarshal (\w+).*? into Go struct field \w*\.(\S+) of type \S+`), "the JSON field '$2' cannot be this $1"},
 	{lazyregexp.New(`json: cannot unmarshal (\w+).*? into Go value of type \S+`), "the JSON data has an unexpected $1"},
 	{lazyregexp.New(`\b(?:stat|lstat|open) (/\S+): no such file or directory`), "$1 does not exist"},
-	{lazyregexp.New(`: size: (/\S+ does not exist)`), ": $1"},
-	{lazyregexp.New(`(?:vma: (?:\w+: )?)?the (?:archive is truncated:|compressed file is truncated or damaged:).*`),
-		"the archive is truncated or damaged; copy or download it again, or use another backup"},
-	{lazyregexp.New(`(start failed: (?:(?:vm|ct) \d+: |\S+:\d+: \w+: ))start: `), "$1"},
 	{lazyregexp.New(`unexpected EOF`), "the data ends too early"},
-	{lazyregexp.New(`cannot set up guest memory '[^']*': Cannot allocate memory`), "the node cannot provide that much memory; lower 'memory', or stop other guests"},
-	{lazyregexp.New(`qemu-system-\w+: -device ([\w-]+),\S*: `), "QEMU cannot add the device $1: "},
-	{lazyregexp.New(`(?:\w[\w ]* - Failed to mount "[^"]*" onto "[^"]*"; )?(\w[\w ]*) - Failed to mount ("[^"]*") on "[^"]*?/lxc/rootfs([^"]*)"; Failed to setup mount entries.*`),
-		`lxc.mount.entry: cannot mount $2 on "$3": $1; the source must exist, unless the entry has 'optional', and so must the target, unless it has 'create=dir' or 'create=file'`},
 }
 
 // WithoutInternals returns an error's text without the wording of Go's libraries, and without the JSON
@@ -46,21 +38,7 @@ func WithoutInternals(text string) string {
 	for _, i := range internals {
 		text = i.pattern.ReplaceAllString(text, i.meaning)
 	}
-	return withoutRepeatedKeys(withoutQEMUJSON(text))
-}
-
-// keyAndStep matches a key, and a step that names a key once or twice: "net0: hot-plug NIC net0: net0: ".
-var keyAndStep = lazyregexp.New(`\b([a-z]+\d+): ((?:hot-)?(?:un)?plug)(?: [A-Za-z ]+)? ([a-z]+\d+): (?:([a-z]+\d+): )?`)
-
-// withoutRepeatedKeys names a key once, where each layer has named it.
-func withoutRepeatedKeys(text string) string {
-	return keyAndStep.ReplaceAllStringFunc(text, func(found string) string {
-		m := keyAndStep.FindStringSubmatch(found)
-		if m[3] != m[1] || m[4] != "" && m[4] != m[1] {
-			return found
-		}
-		return m[1] + ": cannot " + m[2] + " it: "
-	})
+	return withoutQEMUJSON(text)
 }
 
 // qemuJSON matches the text up to the opening brace of an option such as -blockdev {…}, or of a file name json:{…}.
@@ -69,6 +47,7 @@ var qemuJSON = lazyregexp.New(`(\s-[a-z]+ |json:)\{"`)
 // fileInJSON matches the file or volume that QEMU has described.
 var fileInJSON = lazyregexp.New(`"(?:filename|image|path)": ?"([^"]*)"`)
 
+// withoutQEMUJSON is not with the VMs' code, because qemu-img and qemu-nbd print such names for storages too.
 func withoutQEMUJSON(text string) string {
 	at := qemuJSON.FindStringSubmatchIndex(text)
 	if at == nil {

@@ -50,10 +50,6 @@ func TestNoInternalsAreLeft(t *testing.T) {
 		"qemu: -blockdev /a/{b}.qcow2: Could not open '/c'":    errors.New(blockdev),
 		"/dev/null/a.iso does not exist":                       errors.New("stat /dev/null/a.iso: no such file or directory"),
 		"the data ends too early":                              io.ErrUnexpectedEOF,
-		"a.vma: the archive is truncated or damaged; copy":     errors.New("a.vma: vma: extent: the compressed file is truncated or damaged: zstd: exit status 1: premature end"),
-		"start failed: ct 100: no root":                        errors.New("start failed: ct 100: start: no root"),
-		"net0: cannot hot-plug it: no bridge":                  errors.New("net0: hot-plug NIC net0: net0: no bridge"),
-		"net0: plug net1: no bridge":                           errors.New("net0: plug net1: no bridge"),
 		`the description {"a":1} is too long`:                  errors.New(`the description {"a":1} is too long`),
 	} {
 		got := WithoutInternals(fmt.Sprint("vm 100: ", err))

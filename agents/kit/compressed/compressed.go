@@ -103,6 +103,16 @@ func open(ctx context.Context, from io.Reader, large bool) (plain io.Reader, sto
 	return plain, stop, nil
 }
 
+// A TruncatedError says that an archive ends early or cannot be unpacked. Its text leaves out the
+// cause, which differs with the format and the place of the cut, while the remedy does not.
+type TruncatedError struct{ Cause error }
+
+func (TruncatedError) Error() string {
+	return "the archive is truncated or damaged; copy or download it again, or use another backup"
+}
+
+func (e TruncatedError) Unwrap() error { return e.Cause }
+
 // blaming runs a program that fails for what it is given. Of a file that is cut off, lzop says
 // "Inappropriate ioctl for device".
 type blaming struct{ host.System }
@@ -110,7 +120,7 @@ type blaming struct{ host.System }
 func (b blaming) Run(ctx context.Context, c host.Command) ([]byte, error) {
 	out, err := b.System.Run(ctx, c)
 	if exit, ok := errors.AsType[*host.ExitError](err); ok && exit.Code > 0 {
-		err = fmt.Errorf("the compressed file is truncated or damaged: %w", err)
+		err = TruncatedError{Cause: err}
 	}
 	return out, err
 }

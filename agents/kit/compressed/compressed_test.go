@@ -3,6 +3,7 @@ package compressed
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"math/rand/v2"
 	"os"
@@ -44,20 +45,28 @@ func TestEveryCompressionIsReadWholeOrNotAtAll(t *testing.T) {
 				continue
 			}
 			_, err := readAll(t, open, file[:len(file)/2])
-			if err == nil || name == "OpenLarge" && ending != "xz" && !strings.Contains(err.Error(), "the compressed file is truncated or damaged: "+program) {
+			if err == nil || name == "OpenLarge" && ending != "xz" && !strings.HasPrefix(causeOfTruncation(err), program) {
 				t.Errorf("%s of half of %s: %v", name, program, err)
 			}
 		}
 	}
 }
 
-func TestAProgramThatFailsIsQuoted(t *testing.T) {
+// causeOfTruncation returns the text of the cause in a TruncatedError, and "" for other errors.
+func causeOfTruncation(err error) string {
+	if truncated, ok := errors.AsType[TruncatedError](err); ok {
+		return truncated.Cause.Error()
+	}
+	return ""
+}
+
+func TestAProgramThatFailsIsTheCause(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "lzop"), []byte("#!/bin/sh\necho it is broken >&2\nexit 3\n"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
-	if _, err := readAll(t, OpenLarge, []byte("\x89LZOmore")); err == nil || !strings.Contains(err.Error(), "it is broken") {
+	if _, err := readAll(t, OpenLarge, []byte("\x89LZOmore")); !strings.Contains(causeOfTruncation(err), "it is broken") {
 		t.Errorf("%v", err)
 	}
 }

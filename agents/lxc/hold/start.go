@@ -328,8 +328,15 @@ func LoggedErrors(log string) string {
 			}
 		}
 	}
-	return strings.Join(said[:min(len(said), 3)], "; ")
+	return mountEntryFailure.ReplaceAllString(strings.Join(said[:min(len(said), 3)], "; "), mountEntryAdvice)
 }
+
+// mountEntryFailure matches liblxc's errors about a line lxc.mount.entry: the reason, the source and the target.
+var mountEntryFailure = lazyregexp.New(`(?:\w[\w ]* - Failed to mount "[^"]*" onto "[^"]*"; )?` +
+	`(\w[\w ]*) - Failed to mount ("[^"]*") on "[^"]*?/lxc/rootfs([^"]*)"; Failed to setup mount entries.*`)
+
+const mountEntryAdvice = `lxc.mount.entry: cannot mount $2 on "$3": $1; the source must exist, unless the entry has 'optional', ` +
+	`and so must the target, unless it has 'create=dir' or 'create=file'`
 
 // writeMaps has liblxc write the maps of users by itself, as root may. The programs that
 // it would ask instead allow only what is in /etc/subuid, which is about what other users

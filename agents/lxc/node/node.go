@@ -97,7 +97,7 @@ func (n Node) Start(ctx context.Context, vmid uint32) error {
 		err = power.ErrWithdrawn
 	}
 	if err != nil {
-		return fmt.Errorf("start failed: %w", err)
+		return power.StartError{Cause: err}
 	}
 	return nil
 }

@@ -21,6 +21,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"etcpve/agents/kit/compressed"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/lxc/inside"
 	"etcpve/agents/storage/datastore/pxar"
@@ -86,7 +87,7 @@ func (t *Target) Unpack(ctx context.Context, from Files) error {
 	})
 	switch {
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		return fmt.Errorf("the archive is truncated: %w", err)
+		return compressed.TruncatedError{Cause: err}
 	case err != nil:
 		return err
 	case files == 0:

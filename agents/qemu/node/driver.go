@@ -27,7 +27,7 @@ var (
 // Start lets a VM run.
 func (p Node) Start(ctx context.Context, vmid uint32) error {
 	if err := p.Become(ctx, vmid, power.Running, p.StartTimeout(vmid), "running"); err != nil {
-		return fmt.Errorf("start failed: %w", err)
+		return power.StartError{Cause: err}
 	}
 	return nil
 }

@@ -60,7 +60,7 @@ func index(file io.ReaderAt, size int64) (*Archive, []*Disk, error) {
 		if _, err := io.ReadFull(from, head); errors.Is(err, io.EOF) {
 			return a, disks, a.complete()
 		} else if err != nil {
-			return nil, nil, fmt.Errorf("vma: extent: %w", noEnd(err))
+			return nil, nil, readError("extent", err)
 		}
 		at, _ := from.Seek(0, io.SeekCurrent) // never fails
 		err := a.clusters(head, func(d *Device, number uint32, mask uint16) (int, error) {
@@ -72,7 +72,7 @@ func index(file io.ReaderAt, size int64) (*Archive, []*Disk, error) {
 			return blocks, byDevice[d].places.SetWord(int64(number), place)
 		})
 		if err == nil && at > size {
-			err = fmt.Errorf("extent: %w", noEnd(io.EOF))
+			return nil, nil, noEnd(io.EOF)
 		}
 		if err != nil {
 			return nil, nil, fmt.Errorf("vma: %w", err)

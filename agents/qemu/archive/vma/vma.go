@@ -19,6 +19,7 @@ import (
 	"io"
 	"time"
 
+	"etcpve/agents/kit/compressed"
 	"etcpve/agents/kit/spill"
 )
 
@@ -84,7 +85,7 @@ func Open(from io.Reader) (*Archive, error) {
 	case n >= len(magic) && !Magic(head):
 		return nil, errors.New("vma: not a VMA archive; for the backup of a container, use pct restore")
 	case err != nil:
-		return nil, fmt.Errorf("vma: header: %w", noEnd(err))
+		return nil, readError("header", err)
 	case version != 1:
 		return nil, fmt.Errorf("vma: archive format version %d is newer than this release can read", version)
 	}
@@ -94,7 +95,7 @@ func Open(from io.Reader) (*Archive, error) {
 	}
 	head = append(head, make([]byte, size-headerSize)...)
 	if _, err := io.ReadFull(from, head[headerSize:]); err != nil {
-		return nil, fmt.Errorf("vma: header: %w", noEnd(err))
+		return nil, readError("header", err)
 	}
 	if !sound(head, sumAt) {
 		return nil, errors.New("vma: header: checksum mismatch")
@@ -187,7 +188,7 @@ func (a *Archive) Extract(write func(d *Device, offset int64, data []byte, lengt
 		case errors.Is(err, io.EOF):
 			return a.complete()
 		case err != nil:
-			return fmt.Errorf("vma: extent: %w", noEnd(err))
+			return readError("extent", err)
 		}
 		if err := a.extent(head, write); err != nil {
 			return fmt.Errorf("vma: %w", err)
@@ -199,7 +200,7 @@ func (a *Archive) Extract(write func(d *Device, offset int64, data []byte, lengt
 func (a *Archive) complete() error {
 	for _, d := range a.Devices {
 		if d.missing > 0 {
-			return fmt.Errorf("vma: the archive is truncated: %d clusters of '%s' are missing", d.missing, d.Name)
+			return compressed.TruncatedError{Cause: fmt.Errorf("%d clusters of '%s' are missing", d.missing, d.Name)}
 		}
 	}
 	return nil
@@ -289,10 +290,18 @@ func (a *Archive) cluster(d *Device, number uint32, mask uint16, write func(*Dev
 	return n, nil
 }
 
+// readError names the part that could not be read, unless the archive is truncated.
+func readError(part string, err error) error {
+	if truncated, ok := errors.AsType[compressed.TruncatedError](noEnd(err)); ok {
+		return truncated
+	}
+	return fmt.Errorf("vma: %s: %w", part, err)
+}
+
 // noEnd is an end in the middle of something.
 func noEnd(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return fmt.Errorf("the archive is truncated: %w", io.ErrUnexpectedEOF)
+		return compressed.TruncatedError{Cause: io.ErrUnexpectedEOF}
 	}
 	return err
 }

@@ -2,12 +2,15 @@ package vma
 
 import (
 	"bytes"
+	"errors"
 	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
+	"testing/iotest"
 
+	"etcpve/agents/kit/compressed"
 	"etcpve/agents/qemu/archive/vma/vmatest"
 )
 
@@ -62,12 +65,13 @@ func TestArchivesAreReadWhole(t *testing.T) {
 func TestDamageIsSeen(t *testing.T) {
 	whole := vmatest.Make(map[string]string{"qemu-server.conf": "memory: 512\n"}, disks()...)
 	head := int(whole[58])<<8 | int(whole[59])
+	const truncated = "the archive is truncated or damaged; copy or download it again, or use another backup: "
 	for name, c := range map[string]struct {
 		archive []byte
 		want    string
 	}{
-		"nothing":            {nil, "vma: header: the archive is truncated: unexpected EOF"},
-		"half a header":      {whole[:5000], "vma: header: the archive is truncated: unexpected EOF"},
+		"nothing":            {nil, truncated + "unexpected EOF"},
+		"half a header":      {whole[:5000], truncated + "unexpected EOF"},
 		"something else":     {bytes.Repeat([]byte("text"), 9999), "vma: not a VMA archive"},
 		"a version to come":  {change(whole, 7, 2), "vma: archive format version 2 is newer than this release can read"},
 		"a changed header":   {change(whole, 100, 1), "vma: header: checksum mismatch"},
@@ -75,16 +79,31 @@ func TestDamageIsSeen(t *testing.T) {
 		"a changed extent":   {change(whole, head+41, 0xff), "vma: extent: checksum mismatch"},
 		"another's extent":   {change(whole, head+8, 'x'), "vma: extent: its UUID belongs to another archive"},
 		"no extent":          {change(whole, head, 'x'), "vma: extent: header not found; the archive is damaged"},
-		"no extents":         {whole[:head], "vma: the archive is truncated: 161 clusters of 'drive-scsi0' are missing"},
-		"half an extent":     {whole[:head+600], ": unexpected EOF"},
+		"no extents":         {whole[:head], truncated + "161 clusters of 'drive-scsi0' are missing"},
+		"half an extent":     {whole[:head+600], truncated + "unexpected EOF"},
 		"an extent too much": {append(slices.Clone(whole), whole[head:]...), "or the cluster appears twice"},
 	} {
-		if _, _, err := extract(c.archive); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, _, err := extract(c.archive); err == nil || !strings.Contains(withCause(err), c.want) {
 			t.Errorf("%s: %v, want %q", name, err, c.want)
 		}
-		if _, _, err := Index(bytes.NewReader(c.archive), int64(len(c.archive))); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, _, err := Index(bytes.NewReader(c.archive), int64(len(c.archive))); err == nil || !strings.Contains(withCause(err), c.want) {
 			t.Errorf("%s: index: %v, want %q", name, err, c.want)
 		}
+	}
+}
+
+// withCause returns the text of an error, followed by the cause that a TruncatedError leaves out.
+func withCause(err error) string {
+	if truncated, ok := errors.AsType[compressed.TruncatedError](err); ok {
+		return err.Error() + ": " + truncated.Cause.Error()
+	}
+	return err.Error()
+}
+
+func TestAFileThatCannotBeUnpackedIsReportedWithoutThePart(t *testing.T) {
+	want := compressed.TruncatedError{Cause: errors.New("zstd: exit status 1: premature end")}
+	if _, err := Open(iotest.ErrReader(want)); err == nil || err.Error() != want.Error() {
+		t.Errorf("got %v, want %v", err, want)
 	}
 }
 

@@ -51,8 +51,8 @@ var ErrClosed = errors.New("the QEMU monitor connection is closed")
 // An Error is QEMU's refusal of a command.
 type Error struct{ Command, Class, Desc string }
 
-// Error returns QEMU's own words after the name of the command.
-func (e *Error) Error() string { return e.Command + ": " + e.Desc }
+// Error returns QEMU's reason after the name of the command.
+func (e *Error) Error() string { return e.Command + ": " + Reword(e.Desc) }
 
 // A Monitor is a connection to one QEMU. Its methods may be called at the same
 // time from many goroutines.

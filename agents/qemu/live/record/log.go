@@ -4,6 +4,7 @@ import (
 	"os"
 	"strings"
 
+	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/cfs/cli"
 )
@@ -19,7 +20,7 @@ func (d Dir) WholeLog(vmid uint32) string {
 
 // LastLog returns the end of that log for an error message.
 func (d Dir) LastLog(vmid uint32) string {
-	said := cli.WithoutInternals(d.WholeLog(vmid)) // first, or the limit could cut JSON in two
+	said := cli.WithoutInternals(monitor.Reword(d.WholeLog(vmid))) // first, or the limit could cut JSON in two
 	if over := len(said) - maxSaid; over > 0 {
 		said = "…" + said[over:]
 	}

@@ -74,7 +74,7 @@ func (j Work) Start(ctx context.Context) (failure error) {
 		return j.Become(ctx, power.Running, j.Seconds("timeout", j.VM.StartTimeout(j.VMID)), "running")
 	}
 	if err := j.StartUnlessInterrupted(ctx, start); err != nil {
-		return fmt.Errorf("start failed: %w", err)
+		return power.StartError{Cause: err}
 	}
 	return nil
 }

@@ -1,0 +1,17 @@
+package guestkit
+
+import "strings"
+
+// A PlugError says that a running guest could not get or lose the device of a key.
+type PlugError struct {
+	Verb  string // such as "hot-plug" or "unplug"
+	Key   string
+	Cause error
+}
+
+// Error leaves out the key, which the agent puts in front.
+func (e PlugError) Error() string {
+	return "cannot " + e.Verb + " it: " + strings.TrimPrefix(e.Cause.Error(), e.Key+": ")
+}
+
+func (e PlugError) Unwrap() error { return e.Cause }
