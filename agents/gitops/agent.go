@@ -30,8 +30,6 @@ type Agent struct {
 	Speed      int // makes the takeover that many times faster, for tests
 	Log        *slog.Logger
 
-	singleSaves bool // for tests in a plain directory, which has no transactions
-
 	// Only the round that is running uses these.
 	applied   gitcall.Snapshot // of the commit appliedAs, if that is set
 	appliedAs string

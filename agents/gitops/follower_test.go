@@ -11,14 +11,14 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/view"
+	"etcpve/fixtures/mounted"
 )
 
 func TestAnotherNodeTakesOver(t *testing.T) {
 	s := newSite(t)
 	s.configure("interval: 1\n")
 	members := func(online int) {
-		s.write("members", fmt.Sprintf(`{"nodename":"n2","cluster":{"name":"c","quorate":1},"nodelist":{"n1":{"online":%d},"n2":{"online":1}}}`, online))
-		s.must(os.Rename(s.dir+"/members", s.Tree+"/.members"))
+		mounted.ShowMembers(t, s.Tree, fmt.Sprintf(`{"nodename":"n2","cluster":{"name":"c","quorate":1},"nodelist":{"n1":{"online":%d},"n2":{"online":1}}}`, online))
 	}
 	members(1)
 	s.push(vm100, "memory: 32\n")

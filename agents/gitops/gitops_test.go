@@ -13,11 +13,13 @@ import (
 	"sync"
 	"testing"
 
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/notification"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/plan"
 	"etcpve/cfs/format/definitions"
 	"etcpve/fixtures/gitenv"
+	"etcpve/fixtures/mounted"
 	"etcpve/fixtures/programs"
 )
 
@@ -43,7 +45,7 @@ const (
 	vm101 = "nodes/n1/qemu-server/101.conf"
 )
 
-// A site is a tree in a plain directory with its agent, a bare repository, and a user's clone.
+// A site is a mounted tree with its agent, a bare repository, and a user's clone.
 type site struct {
 	*testing.T
 	*Agent
@@ -61,7 +63,8 @@ func newSite(t *testing.T, programs ...string) *site {
 		}
 	}
 	s := &site{T: t, dir: t.TempDir()}
-	s.Agent = &Agent{Tree: s.dir + "/pve", Node: "n1", Program: program, Cache: s.dir + "/cache", singleSaves: true, Log: slog.New(slog.DiscardHandler),
+	mounted.Start(t, s.dir+"/pve", "n1")
+	s.Agent = &Agent{Tree: s.dir + "/pve", Node: "n1", Program: program, Cache: s.dir + "/cache", Log: slog.New(slog.DiscardHandler),
 		Plan: func(_ context.Context, files map[string][]byte) (r plan.Result, _ error) {
 			for _, path := range slices.Sorted(maps.Keys(files)) {
 				r.Steps = append(r.Steps, plan.Step{Text: "a step for " + path})
@@ -75,7 +78,7 @@ func newSite(t *testing.T, programs ...string) *site {
 			return nil
 		},
 	}
-	s.sh("mkdir -p ../pve/priv/gitops ../pve/.status; git init -q --bare -b main ../origin.git; git init -q -b main .; git remote add origin ../origin.git")
+	s.sh("mkdir -p ../pve/priv/gitops; git init -q --bare -b main ../origin.git; git init -q -b main .; git remote add origin ../origin.git")
 	s.sh("git config maintenance.auto false; git -C ../origin.git config receive.autogc false") // no git outlives the test
 	s.must(s.saveState(&state{Node: "n1"}))
 	s.configure("")
@@ -219,14 +222,20 @@ func TestSettings(t *testing.T) {
 	s := newSite(t)
 	s.push("prod/"+vm100, "memory: 32\n", vm101, "memory: 32\n")
 	for lines, reason := range map[string]string{
-		"signed_only: 1\n":                 "gitops.cfg:1:1: signed_only: unknown key",
-		"url: https://ann:secret@host/x\n": "gitops.cfg:1",
-		"path: ../x\n":                     "gitops.cfg:1",
-		"url: https://org@host/x\n":        "belongs in the key 'username'",
-		"path: test\n":                     "has no directory 'test'",
+		"signed_only: 1\n": "gitops.cfg:1:1: signed_only: unknown key",
+		"path: test\n":     "has no directory 'test'",
 	} {
 		s.configure(lines)
 		s.syncs("failed", reason)
+	}
+	for config, reason := range map[string]string{ // pmxcfs refuses to save these
+		"url: https://ann:secret@host/x\n": "gitops.cfg:1",
+		"path: ../x\nurl: /srv/x.git\n":    "gitops.cfg:1",
+		"url: https://org@host/x\n":        "belongs in the key 'username'",
+	} {
+		if _, err := s.parseSettings([]byte(config)); err == nil || !strings.Contains(err.Error(), reason) {
+			t.Errorf("%q: got %v, want %q", config, err, reason)
+		}
 	}
 	s.configure("path: prod\nmode: plan\n")
 	s.syncs("pending", "plan: create "+vm100, "a step for "+vm100)
@@ -342,52 +351,52 @@ func TestOnlySignedCommitsAreApplied(t *testing.T) {
 
 func TestAgentsNeverSeeAStateThatALaterCommitTakesBack(t *testing.T) {
 	s := newSite(t)
-	s.push(vm100, "scsi1: sa:1\n")
+	s.push(vm100, "scsi1: local:1\n")
 	s.syncs("applied")
-	s.write("pve/"+vm100, "scsi1: sa:100/vm-100-disk-0.raw,size=1G\n")
-	s.push(vm100, "scsi1: sa:100\n")
+	s.write("pve/"+vm100, "scsi1: local:100/vm-100-disk-0.raw,size=1G\n")
+	s.push(vm100, "scsi1: local:100\n")
 	s.sh("git revert --no-edit HEAD")
 	s.syncs("applied", "commit: "+s.push(vm101, "memory: 32\n"))
-	s.has(vm100, "scsi1: sa:100/vm-100-disk-0.raw,size=1G\n", vm101, "memory: 32\n")
+	s.has(vm100, "scsi1: local:100/vm-100-disk-0.raw,size=1G\n", vm101, "memory: 32\n")
 }
 
 func TestANewGuestGetsNoDiskOfOneThatTheSameFetchRemoves(t *testing.T) {
 	s := newSite(t)
-	s.push(vm100, "name: old\nscsi0: sa:8\n", vm101, "memory: 32\n")
+	s.push(vm100, "name: old\nscsi0: local:8\n", vm101, "memory: 32\n")
 	s.syncs("applied")
-	s.write("pve/"+vm100, "name: old\nscsi0: sa:100/vm-100-disk-0.raw,size=8G\n")
+	s.write("pve/"+vm100, "name: old\nscsi0: local:100/vm-100-disk-0.raw,size=8G\n")
 	s.sh("git rm -q " + vm100 + "; git commit -qm remove")
-	s.syncs("applied", "commit: "+s.push(vm100, "name: new\nscsi0: sa:8\n"))
-	s.has(vm100, "name: new\nscsi0: sa:8\n")
+	s.syncs("applied", "commit: "+s.push(vm100, "name: new\nscsi0: local:8\n"))
+	s.has(vm100, "name: new\nscsi0: local:8\n")
 }
 
 func TestAReusedVMIDShowsInThePlanAndAppliesNothingElseInBetween(t *testing.T) {
 	const job, local = "vzdump: nightly\n\tall 1\n\tschedule daily\n", "\tprune-backups keep-last=1\n"
 	const other, managed = "vzdump: other\n\tall 1\n\tschedule weekly\n\n", "vm: 100\n\tstate stopped\n"
 	s := newSite(t)
-	s.push(vm100, "name: old\nscsi0: sa:8\n", vm101, "memory: 32\n", "jobs.cfg", other+job, "ha/resources.cfg", managed)
+	s.push(vm100, "name: old\nscsi0: local:8\n", vm101, "memory: 32\n", "jobs.cfg", other+job, "ha/resources.cfg", managed)
 	s.syncs("applied")
-	s.write("pve/"+vm100, "name: old\nscsi0: sa:100/vm-100-disk-0.raw,size=8G\n")
+	s.write("pve/"+vm100, "name: old\nscsi0: local:100/vm-100-disk-0.raw,size=8G\n")
 	s.write("pve/jobs.cfg", other+job+local)
 	s.configure("mode: plan\n")
 	s.sh("git rm -q " + vm100)
 	s.push("jobs.cfg", other, "ha/resources.cfg", "")
-	s.push(vm100, "name: new\nscsi0: sa:8\n", "jobs.cfg", other+job, "ha/resources.cfg", managed)
+	s.push(vm100, "name: new\nscsi0: local:8\n", "jobs.cfg", other+job)
 	s.syncs("pending", "plan: remove "+vm100, "plan: create "+vm100, "drift: changed jobs.cfg")
 
 	s.configure("")
-	s.push(vm101, "memory: lots\n", vm100, "name: new\nscsi0: sa:9\n")
+	s.push(vm101, "memory: lots\n", vm100, "name: new\nscsi0: local:9\n")
 	s.syncs("failed", vm101+":1", "drift: changed jobs.cfg")
-	s.has(vm100, "name: old\nscsi0: sa:100/vm-100-disk-0.raw,size=8G\n")
+	s.has(vm100, "name: old\nscsi0: local:100/vm-100-disk-0.raw,size=8G\n")
 
 	s.push(vm101, "memory: 32\n")
 	s.syncs("applied", "drift: changed jobs.cfg")
-	s.has(vm100, "name: new\nscsi0: sa:9\n", "jobs.cfg", other+job+local, "ha/resources.cfg", managed)
+	s.has(vm100, "name: new\nscsi0: local:9\n", "jobs.cfg", other+job+local, "ha/resources.cfg", "")
 }
 
 func TestACommitThatWasCutShortAfterItsRemovalGoesOn(t *testing.T) {
 	s := newSite(t)
-	first := s.push(vm100, "name: old\nscsi0: sa:8\n", vm101, "memory: 32\n")
+	first := s.push(vm100, "name: old\nscsi0: local:8\n", vm101, "memory: 32\n")
 	s.syncs("applied")
 	cutShort := func() {
 		state, err := s.readState()
@@ -398,13 +407,13 @@ func TestACommitThatWasCutShortAfterItsRemovalGoesOn(t *testing.T) {
 	}
 	cutShort() // and the branch is forced back
 	s.syncs("applied", "commit: "+first)
-	s.has(vm100, "name: old\nscsi0: sa:8\n")
+	s.has(vm100, "name: old\nscsi0: local:8\n")
 
 	s.sh("git rm -q " + vm100 + "; git commit -qm remove")
-	head := s.push(vm100, "name: new\nscsi0: sa:8\n")
+	head := s.push(vm100, "name: new\nscsi0: local:8\n")
 	cutShort()
 	s.syncs("applied", "commit: "+head)
-	s.has(vm100, "name: new\nscsi0: sa:8\n")
+	s.has(vm100, "name: new\nscsi0: local:8\n")
 	s.wasTold()
 }
 
@@ -467,31 +476,31 @@ func TestACommitRestoresNoRevokedRight(t *testing.T) {
 func TestOverwriteLeavesWhatTheClusterOwns(t *testing.T) {
 	s := newSite(t)
 	s.configure("local-changes: overwrite\n")
-	s.push(vm100, "scsi0: sa:100/vm-100-disk-0.raw\n", "power/100", "stopped", "ha/resources.cfg", "vm: 100\n", "replication.cfg", "local: 100-0\n\tsource n2\n\ttarget n1\n")
+	s.push(vm100, "scsi0: local:100/vm-100-disk-0.raw\n", "power/100", "stopped", "ha/resources.cfg", "vm: 100\n", "replication.cfg", "local: 100-0\n\tsource n2\n\ttarget n1\n")
 	s.syncs("applied")
-	newer := []string{vm100, "scsi0: sa:100/vm-100-disk-1.raw\n", "power/100", "running\n", "replication.cfg", "local: 100-0\n\tsource n1\n\ttarget n2\n",
-		"priv/inventory/100", `{"replaced": {"sa:100/vm-100-disk-0.raw": "sa:100/vm-100-disk-1.raw"}}`}
+	newer := []string{vm100, "scsi0: local:100/vm-100-disk-1.raw\n", "power/100", "running\n", "replication.cfg", "local: 100-0\n\tsource n1\n\ttarget n2\n",
+		"priv/inventory/100", `{"replaced": {"local:100/vm-100-disk-0.raw": "local:100/vm-100-disk-1.raw"}}`}
 	for pair := range slices.Chunk(newer, 2) {
 		s.write("pve/"+pair[0], pair[1])
 	}
-	s.syncs("applied", "warning: "+vm100+": scsi0: ", "'qm set 100 --scsi0 sa:100/vm-100-disk-0.raw' attaches it")
+	s.syncs("applied", "warning: "+vm100+": scsi0: ", "'qm set 100 --scsi0 local:100/vm-100-disk-0.raw' attaches it")
 	s.has(newer...)
 }
 
 func TestACommitWaitsForTheTaskThatHasLockedItsGuest(t *testing.T) {
-	const task = "pve/nodes/n1/tasks/UPID:n1:00000001:00000001:6B3052D0:qmmove:100:root@pam:"
+	const task = "pve/nodes/n1/tasks/UPID:n1:00000001:00000001:6B3052D0:qmsuspend:100:root@pam:"
 	s := newSite(t)
 	s.push(vm100, "memory: 32\n")
 	s.configure("")
 	s.syncs("applied")
-	s.write("pve/"+vm100, "lock: disk\nmemory: 32\n")
-	s.write(task, "type: qmmove\n")
+	s.write("pve/"+vm100, "lock: suspending\nmemory: 32\n")
+	s.write(task, "type: qmsuspend\n")
 	head := s.push(vm100, "memory: 64\n")
-	s.syncs("pending", "a task has locked the guest 100 (disk)")
-	s.has(vm100, "lock: disk\nmemory: 32\n")
+	s.syncs("pending", "a task has locked the guest 100 (suspending)")
+	s.has(vm100, "lock: suspending\nmemory: 32\n")
 
+	s.write(task, "type: qmsuspend\nstatus: OK\n")
 	s.write("pve/"+vm100, "memory: 32\n")
-	s.write(task, "type: qmmove\nstatus: OK\n")
 	s.syncs("applied", "commit: "+head)
 	s.has(vm100, "memory: 64\n")
 }
@@ -518,9 +527,9 @@ func TestAGuestIsFollowedByItsIdentity(t *testing.T) {
 func TestOverwriteMakesNoTwinOfARenumberedGuest(t *testing.T) {
 	s := newSite(t)
 	s.configure("local-changes: overwrite\n")
-	s.push(vm100, "scsi0: sa:8\n", "power/100", "stopped")
+	s.push(vm100, "scsi0: local:8\n", "power/100", "stopped")
 	s.syncs("applied")
-	s.sh("cd ../pve; mv " + vm100 + " " + vm101 + "; mv priv/inventory/100 priv/inventory/101; rm power/100")
+	s.sh("cd ../pve; mv " + vm100 + " " + vm101 + "; rm power/101") // pmxcfs moves the identity and the power file
 	s.syncs("applied", "drift: removed "+vm100, "drift: added "+vm101, "drift: removed power/100", "move its files to VMID 101")
 	s.has(vm100, "")
 	s.sh("git mv " + vm100 + " " + vm101 + "; git rm -q power/100")
@@ -534,9 +543,11 @@ func TestAStateOfAnOlderReleaseGetsIdentities(t *testing.T) {
 	st, _ := s.readState()
 	st.HasIdentities = false
 	s.must(s.saveState(&st))
-	s.write("pve/priv/inventory/100", `{"identity": {"guest": "LATER"}}`)
+	s.must(os.Remove(s.Tree + "/" + identitiesFile))
 	s.syncs("applied")
-	s.has(identitiesFile, `{"format":1,"guests":{"100":{"id":"LATER"}}}`+"\n")
+	record, err := inventory.Load(s.Tree, 100)
+	s.must(err)
+	s.has(identitiesFile, `{"format":1,"guests":{"100":{"id":"`+record.ID()+`"}}}`+"\n")
 }
 
 func TestNoLaterCommitGivesRightsToALocalNamesake(t *testing.T) {
@@ -599,14 +610,14 @@ func TestARenumberingIsPushedAsOneCommit(t *testing.T) {
 func TestACommitTakesNoGuestFromANodeThatIsOffline(t *testing.T) {
 	const onN2, members = "nodes/n2/qemu-server/100.conf", `{"nodename":"n1","cluster":{"name":"c","quorate":1},"nodelist":{"n1":{"online":1},"n2":{"online":%d}}}`
 	s := newSite(t)
-	s.write("pve/.members", fmt.Sprintf(members, 0))
+	mounted.ShowMembers(t, s.Tree, fmt.Sprintf(members, 0))
 	s.push(onN2, "memory: 32\n")
 	s.syncs("applied")
 	s.sh("git rm -q " + onN2)
 	head := s.push(vm100, "memory: 32\n")
 	s.syncs("pending", "node n2, which is offline")
 	s.has(onN2, "memory: 32\n", vm100, "")
-	s.write("pve/.members", fmt.Sprintf(members, 1))
+	mounted.ShowMembers(t, s.Tree, fmt.Sprintf(members, 1))
 	s.syncs("applied", "commit: "+head)
 	s.has(onN2, "", vm100, "memory: 32\n")
 }

@@ -73,9 +73,7 @@ func (r *round) planTransaction(ctx context.Context, head gitcall.Commit, change
 	}
 	r.plan = append(r.plan, limited(strings.Split(strings.TrimSpace(result.String()), "\n"))...)
 	t, err := tx.Open(r.Tree, tx.Options{Author: authorOf(head), Message: messageOf(head)})
-	if errors.Is(err, tx.ErrUnsupported) && r.singleSaves {
-		return nil
-	} else if err != nil {
+	if err != nil {
 		return err
 	}
 	defer t.Discard()

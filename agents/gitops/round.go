@@ -342,7 +342,7 @@ func (r *round) commit(ctx context.Context, changes []treesync.Change, v revisio
 	if stored, _ := r.readFile(pathsFile); !bytes.Equal(stored, paths) {
 		files[pathsFile] = paths
 	}
-	o.Fallback, o.Expect = r.singleSaves, map[string][]byte{stateFile: r.state.text, definitions.GitOpsFile: r.config}
+	o.Expect = map[string][]byte{stateFile: r.state.text, definitions.GitOpsFile: r.config}
 	for _, c := range changes {
 		if c.From != "" {
 			o.Expect[c.From] = c.Old

@@ -20,6 +20,7 @@ import (
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/cfs/layout/draft"
 	"etcpve/fixtures/await"
+	mountedtree "etcpve/fixtures/mounted"
 	"etcpve/fixtures/programs"
 	"etcpve/fixtures/system"
 )
@@ -30,8 +31,8 @@ type node struct {
 	*testing.T
 	dir, tree, run, guest string // run is short, because it is part of socket addresses
 	agents                *exec.Cmd
-	kinds                 string  // of guests whose agents run; default qemu
-	fsLog                 *output // of pmxcfs
+	kinds                 string // of guests whose agents run; default qemu
+	pmxcfs                *mountedtree.Daemon
 }
 
 // newNode prepares a node on a plain directory.
@@ -69,25 +70,7 @@ func (n *node) plain() {
 // mounted mounts the real file system.
 func (n *node) mounted() {
 	n.Helper()
-	n.must(os.MkdirAll(n.tree, 0o755))
-	programs.Install(n, n.dir, "pmxcfs")
-	fs := exec.Command(n.dir+"/pmxcfs", "-f", "--mount", n.tree, "--db", n.dir+"/config.db", "--node", "n1")
-	said := &output{}
-	fs.Stdout, fs.Stderr, n.fsLog = said, said, said
-	n.must(fs.Start())
-	ended := make(chan error, 1)
-	go func() { ended <- fs.Wait() }()
-	n.Cleanup(func() {
-		n.must(fs.Process.Signal(syscall.SIGTERM))
-		<-ended
-		if n.Failed() {
-			n.Logf("pmxcfs said:\n%s", said)
-		}
-	})
-	n.await("the mount", func() bool {
-		_, err := os.Stat(n.tree + "/.version")
-		return err == nil
-	})
+	n.pmxcfs = mountedtree.Start(n, n.tree, "n1")
 	for _, dir := range []string{"nodes/n1/qemu-server", "nodes/n1/tasks", "power"} {
 		n.must(os.MkdirAll(filepath.Join(n.tree, dir), 0o755))
 	}
@@ -197,7 +180,7 @@ func (n *node) example() string {
 func (n *node) write(path, text string) {
 	n.Helper()
 	save := draft.Save
-	if n.fsLog != nil { // on pmxcfs, a write in place is atomic
+	if n.pmxcfs != nil { // on pmxcfs, a write in place is atomic
 		save = os.WriteFile
 	}
 	n.must(save(filepath.Join(n.tree, path), []byte(text), 0o640))

@@ -6,11 +6,9 @@ import (
 	"log/slog"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -19,7 +17,7 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/agents/rest/resttest"
 	"etcpve/cfs/format/upid"
-	"etcpve/fixtures/programs"
+	mountedtree "etcpve/fixtures/mounted"
 )
 
 // A rig is a mounted file system with the API, for measuring processor time.
@@ -33,10 +31,6 @@ type rig struct {
 // BenchmarkGrowth reports how much more processor time, of pmxcfs and the agents together,
 // ten times the users, tasks and tags take. Linear growth is 10.
 func BenchmarkGrowth(b *testing.B) {
-	if os.Getuid() != 0 {
-		b.Skip("mounting needs root")
-	}
-	program := programs.Path(b, "pmxcfs")
 	for _, c := range []struct {
 		name    string
 		few     int
@@ -50,8 +44,8 @@ func BenchmarkGrowth(b *testing.B) {
 		b.Run(c.name, func(b *testing.B) {
 			var few, many time.Duration
 			for b.Loop() {
-				few += c.measure(newRig(b, program), c.few)
-				many += c.measure(newRig(b, program), 10*c.few)
+				few += c.measure(newRig(b), c.few)
+				many += c.measure(newRig(b), 10*c.few)
 			}
 			b.ReportMetric(0, "ns/op")
 			b.ReportMetric(few.Seconds()/float64(b.N), fmt.Sprintf("s/%d", c.few))
@@ -61,15 +55,11 @@ func BenchmarkGrowth(b *testing.B) {
 	}
 }
 
-func newRig(b *testing.B, program string) *rig {
+func newRig(b *testing.B) *rig {
 	dir := b.TempDir()
 	r := &rig{Tree: &resttest.Tree{TB: b}, env: env{Tree: dir + "/pve", Node: "n1", Run: dir + "/run", noKVM: true}}
-	r.Must(os.Mkdir(r.env.Tree, 0o755))
-	fs := exec.Command(program, "-f", "--mount", r.env.Tree, "--db", dir+"/config.db", "--node", "n1")
-	r.Must(fs.Start())
-	b.Cleanup(func() { r.Must(fs.Process.Signal(syscall.SIGTERM)); _ = fs.Wait() })
-	r.awaitMode(".version", 0)
-	r.Tree, r.pmxcfs = resttest.In(b, r.env.Tree), fs.Process.Pid
+	fs := mountedtree.Start(b, r.env.Tree, "n1")
+	r.Tree, r.pmxcfs = resttest.In(b, r.env.Tree), fs.PID
 	r.server = r.Serve(r.env.newREST(slog.New(slog.DiscardHandler)).Methods)
 	r.Put(example, "memory: 256\n")
 	return r

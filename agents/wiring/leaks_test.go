@@ -162,7 +162,7 @@ func TestSecretsStayOutOfFilesHistoryAndLogs(t *testing.T) {
 	}
 	d.write("last.cfg", "")
 	agent := strings.ReplaceAll(said.String(), "user="+secret, "") // the node's journal names who tried to log in
-	for where, text := range map[string]string{"the agent's log": agent, "the log of pmxcfs": d.fsLog.String(), "the events": d.replay(root, "last.cfg")} {
+	for where, text := range map[string]string{"the agent's log": agent, "the log of pmxcfs": d.pmxcfs.Log(), "the events": d.replay(root, "last.cfg")} {
 		if strings.Contains(text, secret) {
 			t.Errorf("the secret is in %s:\n%s", where, text)
 		}

@@ -302,7 +302,7 @@ func TestNoSecretReachesAnAuditorTheReportOrALog(t *testing.T) {
 	}
 	d.write("last.cfg", "")
 	for where, text := range map[string]string{
-		"root's report": d.succeed(root, "GET /nodes/n1/report"), "the agents' log": d.said.String(), "the log of pmxcfs": d.fsLog.String(),
+		"root's report": d.succeed(root, "GET /nodes/n1/report"), "the agents' log": d.said.String(), "the log of pmxcfs": d.pmxcfs.Log(),
 		"the cluster log": d.people.Read(".clusterlog"), "the refused saves": d.people.Read(".rejected"), "the events": d.replay(root, "last.cfg"),
 	} {
 		for line := range strings.Lines(text) {

@@ -82,7 +82,7 @@ func (m *Move) copy(ctx context.Context, c Cargo, state string) error {
 	}
 	m.Log.Printf("copying '%s' to storage '%s' on node '%s' (%s)", c.Volume, c.storage, m.Target, chosen.Stream)
 	began := time.Now()
-	sent, made, err := m.pour(ctx, conn, c, q.stream(chosen.Stream), q.Bytes, chosen.Sparse)
+	sent, made, err := m.pour(ctx, conn, c, q.stream(chosen.Stream), q.Bytes)
 	if err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func (m *Move) copy(ctx context.Context, c Cargo, state string) error {
 
 // pour sends the content of a volume of so many bytes. The other node may refuse it midway: then
 // no more is sent.
-func (m *Move) pour(ctx context.Context, conn *tunnel.Conn, c Cargo, stream storage.Stream, bytes int64, encoded bool) (int64, string, error) {
+func (m *Move) pour(ctx context.Context, conn *tunnel.Conn, c Cargo, stream storage.Stream, bytes int64) (int64, string, error) {
 	sending, stop := context.WithCancel(ctx)
 	defer stop()
 	type result struct {
@@ -107,7 +107,7 @@ func (m *Move) pour(ctx context.Context, conn *tunnel.Conn, c Cargo, stream stor
 		heard <- result{a, err}
 	}()
 	to := conn.Stream(sending, m.Limit)
-	err := sparse.Send(to, encoded, func(to io.Writer) error {
+	err := sparse.Send(to, true, func(to io.Writer) error {
 		return m.Catalog.Export(sending, c.Volume, stream, m.Log.Meter("").Writer(to, bytes))
 	})
 	if err == nil {

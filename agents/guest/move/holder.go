@@ -15,14 +15,10 @@ import (
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/treefile"
-	"etcpve/cfs/layout/txdir"
 )
 
 // owner returns the node to which a guest belongs whose file is on a node: its holder, if it has one.
 func (j transfer) owner(fileNode string) (string, error) {
-	if j.Text(keyByFile) == "1" {
-		return fileNode, nil
-	}
 	r, err := holding.Read(view.Dir(j.Tree), j.VMID)
 	if r.Node == "" || r.RunsAs != 0 {
 		return fileNode, err
@@ -55,16 +51,9 @@ func (j transfer) updateHolder(ctx context.Context, change func(*holding.Record)
 }
 
 // handOver is the point of no return. A failure is not believed without a look, because only the
-// answer may have been lost.
-func (m *Move) handOver(ctx context.Context, there answer) error {
-	err := fmt.Errorf("%w: node '%s' has an older release", txdir.ErrUnsupported, m.Target)
-	if there.Holders && there.Replicas {
-		err = m.handOverAtOnce(ctx)
-	}
-	if errors.Is(err, txdir.ErrUnsupported) {
-		m.Log.Printf("saving file by file: %s", err)
-		err = m.handOverStepwise(ctx, there)
-	}
+// answer may have been lost. A commit for which the tree has no room changes nothing, and the guest stays.
+func (m *Move) handOver(ctx context.Context) error {
+	err := m.handOverAtOnce(ctx)
 	if err == nil {
 		return nil
 	}
@@ -107,7 +96,7 @@ func (m *Move) saveHandOver(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := m.noteDeparture(ctx, true); err != nil {
+	if err := m.noteDeparture(ctx); err != nil {
 		return err
 	}
 	if err := m.changeHolder(ctx); err != nil {

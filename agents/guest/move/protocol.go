@@ -18,7 +18,6 @@ const (
 	askVolume = "volume" // a stream follows, out of which a volume is made
 	askBlank  = "blank"  // a volume that QEMU will fill
 	AskStart  = "start"  // a QEMU that waits
-	AskMemory = "memory" // the state follows, as QEMU sends it
 	AskDisk   = "disk"   // a conversation with QEMU's server of disks follows
 	AskReady  = "ready"  // the state is there
 	askCommit = "commit" // the configuration is about to come
@@ -45,7 +44,7 @@ type Request struct {
 	State     string   `json:",omitempty"` // the snapshot that the stream holds; "" for the present state
 	Base      string   `json:",omitempty"` // the snapshot since which it holds the changes
 	Onto      string   `json:",omitempty"` // the copy that has Base
-	Sparse    bool     `json:",omitempty"` // the sender can encode runs of zeros; older releases cannot
+	Sparse    bool     `json:",omitempty"` // always set: a receiver of release 2027.1.8 decodes runs of zeros only then
 	Others    []string `json:",omitempty"` // the guest's other volumes, whose names the copy must not get
 	Stamp     string   `json:",omitempty"` // of the file of a cloud-init volume, see replica.StampOf
 
@@ -73,17 +72,18 @@ func (q Request) stream(form string) storage.Stream {
 type answer struct {
 	Error  string `json:",omitempty"`
 	Stream string `json:",omitempty"` // the form that was chosen
-	Sparse bool   `json:",omitempty"` // runs of zeros are to be encoded
+	Sparse bool   `json:",omitempty"` // always set: a sender of release 2027.1.8 encodes runs of zeros only then
 	Volume string `json:",omitempty"` // what was made
 
 	Missing []string `json:",omitempty"` // of the Sources
 
-	Channels int `json:",omitempty"` // that the node takes; older releases know only AskMemory
+	Channels int `json:",omitempty"` // that the node takes
 
 	Room space.Room `json:",omitzero"` // of the Storage
 
-	Holders  bool `json:",omitempty"` // the node goes by the holder record; older releases go by the configuration
-	Replicas bool `json:",omitempty"` // the node keeps the records of replicated guests
+	// A source of release 2027.1.8 hands the guest over in one commit only if the answer to askCommit has both.
+	Holders  bool `json:",omitempty"`
+	Replicas bool `json:",omitempty"`
 }
 
 // A remote is the node that takes a guest.

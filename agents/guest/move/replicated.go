@@ -246,11 +246,8 @@ func (m *Move) runJob(ctx context.Context, limit int64, pass replica.Pass) error
 }
 
 // noteDeparture records what the guest's old volumes become once it is handed over: the copy for the
-// job in the other direction. A node with an older release would not keep the record true, so it is removed.
-func (m *Move) noteDeparture(ctx context.Context, keepsRecords bool) error {
-	if !keepsRecords {
-		return replica.Forget(m.Tree, m.VMID)
-	}
+// job in the other direction.
+func (m *Move) noteDeparture(ctx context.Context) error {
 	if err := m.noteJobSource(ctx); err != nil {
 		return err
 	}
@@ -322,18 +319,6 @@ func (j transfer) handOverCopies(ctx context.Context, from, to string, c *guest.
 		return err
 	}
 	return replica.HandOver(ctx, j.Tree, j.VMID, from, to, Volumes(c))
-}
-
-// cancelDeparture takes noteDeparture back.
-func (j transfer) cancelDeparture(ctx context.Context) error {
-	_, err := replica.Update(ctx, j.Tree, j.VMID, func(r *replica.Record) error {
-		if r.Departure == nil {
-			return replica.ErrUnchanged
-		}
-		r.Departure = nil
-		return nil
-	})
-	return err
 }
 
 // rateOf turns bytes per second into the rate of a job.

@@ -24,7 +24,6 @@ const (
 	keyMoved   = "moved"        // pairs OLD NEW of volumes
 	keyAhead   = "ahead"        // volumes that may have the snapshot aheadState
 	keyRan     = "ran"          // the guest ran before
-	keyFrom    = "file-node"    // in whose directory the configuration was at the start
 	keyHanding = "handing-over" // the guest may belong to the target from now on
 )
 
@@ -62,7 +61,7 @@ func (j transfer) migrate(ctx context.Context) error {
 		return err
 	}
 	j.Log.Printf("starting migration of %s to node '%s'", j.name(), p.Target)
-	if err := errors.Join(j.Keep(keyFrom, p.fileNode), j.Keep(keySession, rand.Text())); err != nil {
+	if err := j.Keep(keySession, rand.Text()); err != nil {
 		return err
 	}
 	err = j.Edit(ctx, j.VMID, func(c *guest.Config) error {
@@ -231,7 +230,7 @@ func (m *Move) commit(ctx context.Context, hangUp func()) error {
 	if err := m.Keep(keyMoved, strings.Join(pairs, " ")); err != nil {
 		return err
 	}
-	there, err := m.remote.ask(ctx, Request{Ask: askCommit})
+	_, err := m.remote.ask(ctx, Request{Ask: askCommit})
 	if err := errors.Join(err, m.checkFile(ctx)); err != nil {
 		return err
 	}
@@ -240,14 +239,14 @@ func (m *Move) commit(ctx context.Context, hangUp func()) error {
 	}
 	// From here on it cannot be stopped: half of it would be the guest's end.
 	ctx = context.WithoutCancel(ctx)
-	if err := m.handOver(ctx, there); err != nil {
+	if err := m.handOver(ctx); err != nil {
 		return err
 	}
 	_, err = m.remote.ask(ctx, Request{Ask: askFinish})
 	if err != nil {
 		m.Log.Warnf("node '%s' did not confirm the migration, and %s stays locked until its task there has ended: %s", m.Target, m.name(), err)
 	}
-	if err := m.leave(ctx, m.Target, hangUp); err != nil {
+	if err := m.leave(ctx, hangUp); err != nil {
 		m.Log.Printf("%s", err)
 		return m.persist(ctx)
 	}

@@ -27,13 +27,10 @@ func (s *session) volume(ctx context.Context, c *tunnel.Conn, q Request) (answer
 	if err != nil {
 		return answer{}, err
 	}
-	if err := c.Send(answer{Stream: form, Sparse: q.Sparse}); err != nil {
+	if err := c.Send(answer{Stream: form, Sparse: true}); err != nil {
 		return answer{}, err
 	}
-	from := c.Reader(roomFor(q, form))
-	if q.Sparse {
-		from = sparse.NewDecoder(c.Reader(math.MaxInt64), roomFor(q, form))
-	}
+	from := sparse.NewDecoder(c.Reader(math.MaxInt64), roomFor(q, form))
 	made, err := s.Catalog.Import(ctx, id, q.stream(form), isNumbered(q.File), s.claim, from)
 	if err == nil {
 		_, err = io.Copy(io.Discard, from) // its end tells whether all of it came

@@ -166,7 +166,7 @@ func (s *session) serve(ctx context.Context, c *tunnel.Conn) {
 	case askHold:
 		s.hold(ctx, c)
 		return
-	case AskMemory, AskDisk, AskChannel:
+	case AskDisk, AskChannel:
 		if err := s.arrivals.Join(ctx, s.Job, c, q.Ask); err != nil && ctx.Err() == nil {
 			s.Log.Printf("%s: %s", q.Ask, err)
 		}
@@ -263,12 +263,9 @@ func (j transfer) settle(ctx context.Context) (came bool, err error) {
 		case err != nil:
 			return false, err
 		case node == j.Node && locked:
-			if err := j.completeStepwise(ctx, j.Text("source"), j.Text("source"), j.Node, c); err != nil {
-				return true, err
-			}
 			j.takeDisks(ctx)
 			return true, j.UnlockMigrated(ctx, j.VMID)
-		case node == j.Node: // unlocked by an operator, an earlier attempt, or a source of an older release
+		case node == j.Node: // unlocked by an operator or an earlier attempt
 			if isAlive, err := j.Running(ctx, j.VMID); isAlive || err != nil {
 				j.takeDisks(ctx)
 			}
@@ -316,10 +313,8 @@ func (j transfer) discard(ctx context.Context) error {
 
 // repairTake ends what an agent that died had begun.
 func (j transfer) repairTake(ctx context.Context) error {
-	node, _, e1 := j.where(ctx)
-	isOthers, e2 := j.Log.IsLockedByOther(ctx, j.VMID) // the task of an older release has not kept the lock
-	if err := errors.Join(e1, e2); err != nil || node == j.Node && isOthers {
-		return err
+	if j.Text(keyAddress) == "" { // nothing was begun, and another task may have the guest's operation lock
+		return nil
 	}
 	_, err := j.settle(ctx)
 	return err

@@ -55,7 +55,7 @@ func (j transfer) repairMigrate(ctx context.Context) error {
 	case c == nil && j.Text(keyHanding) == "":
 		return j.stayWithoutFile(ctx)
 	case node == j.Text("target"):
-		return j.leave(ctx, node, func() {})
+		return j.leave(ctx, func() {})
 	case node != j.Node:
 		return j.cleanUpLate(ctx)
 	case c.Main.Get("lock") != guestkit.LockMigrate:
@@ -106,7 +106,7 @@ func (j transfer) trashLeftovers(ctx context.Context) error {
 // holder's record can then tell that the other node has not got it.
 func (j transfer) stayWithoutFile(ctx context.Context) error {
 	ran := j.Text(keyRan)
-	if ran == "" || Restarts(j.Job) || j.Text(keyByFile) == "1" {
+	if ran == "" || Restarts(j.Job) {
 		return nil
 	}
 	running, err := j.Running(ctx, j.VMID)
@@ -139,9 +139,6 @@ func (j transfer) stay(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := j.cancelDeparture(ctx); err != nil {
-		return err
-	}
 	for _, volume := range j.words(keyAhead) {
 		j.dropAhead(ctx, volume)
 	}
@@ -156,7 +153,7 @@ func (j transfer) stay(ctx context.Context) error {
 	}
 	return j.Edit(ctx, j.VMID, func(c *guest.Config) error {
 		c.Unlock(guestkit.LockMigrate)
-		return j.restoreVolumeNames(ctx, c)
+		return nil
 	})
 }
 
@@ -172,10 +169,7 @@ func (j transfer) pairs() map[string]string {
 // leave cleans up this node after the hand-over. It calls released once no process of this node has the guest's
 // volumes open; freeing the old ones may take long. Only the target's task unlocks the guest: it has the operation
 // lock there, whereas a "lock" line that this task finds may be that of the next migration.
-func (j transfer) leave(ctx context.Context, target string, released func()) error {
-	if err := j.completeAsSource(ctx, target); err != nil {
-		return err
-	}
+func (j transfer) leave(ctx context.Context, released func()) error {
 	if err := j.releaseGuest(ctx); err != nil {
 		return err
 	}

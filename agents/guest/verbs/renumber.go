@@ -21,7 +21,6 @@ import (
 	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/treefile"
-	"etcpve/cfs/layout/txdir"
 )
 
 // renumberLock is a lock that all releases know, and that no start ignores.
@@ -159,7 +158,7 @@ func (j Work) completeRenumber(ctx context.Context) error {
 	var warnings []string
 	err := j.Commit(ctx, func(in job.Job) (err error) {
 		staged := trash.Dir(ctx, in.Tree)
-		staged.Batched, warnings = txdir.IsOfMethod(in.Tree), nil
+		staged.Batched, warnings = true, nil
 		staged.Warn = func(text string) { warnings = append(warnings, text) }
 		left, err = staged.TransferLeftBehind(j.Files.Guest(j.VMID))
 		return err

@@ -3,7 +3,6 @@ package tx
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,7 +12,6 @@ import (
 	"slices"
 
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
 	"etcpve/cfs/layout/txdir"
 )
 
@@ -89,44 +87,4 @@ func compare(dir string, expect map[string][]byte) (conflicts error) {
 		}
 	}
 	return conflicts
-}
-
-// saveSingly is a commit without a transaction. It stops at the first file that fails.
-func saveSingly(ctx context.Context, tree string, files, expect map[string][]byte) error {
-	if err := cmp.Or(checkPaths(files), checkPaths(expect), compare(tree, expect)); err != nil {
-		return err
-	}
-	// Removals free VMIDs, and a power file needs its guest, which sorts before it.
-	paths := slices.Sorted(maps.Keys(files))
-	slices.SortStableFunc(paths, func(a, b string) int { return min(len(files[a]), 1) - min(len(files[b]), 1) })
-	for _, path := range paths {
-		read, isExpected := expect[path]
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		err := saveOne(filepath.Join(tree, path), files[path], read, isExpected, os.FileMode(layout.Mode(path, false)))
-		if errors.Is(err, draft.ErrChanged) {
-			return fmt.Errorf("%s: %w", path, ErrConflict)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func saveOne(name string, content, read []byte, isExpected bool, mode os.FileMode) error {
-	if content == nil {
-		if err := os.Remove(name); !errors.Is(err, fs.ErrNotExist) {
-			return draft.Explain(err)
-		}
-		return nil
-	}
-	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
-		return draft.Explain(err)
-	}
-	if isExpected {
-		return draft.SaveOver(name, read, content, mode)
-	}
-	return draft.Save(name, content, mode)
 }

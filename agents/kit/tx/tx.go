@@ -39,14 +39,12 @@ type Options struct {
 	Method string
 	// Expect is the content that the caller has read. Put and Commit fail with ErrConflict if a file has another.
 	Expect map[string][]byte
-	// Fallback lets the function Commit save the files one by one where transactions are not available.
-	Fallback bool
 }
 
 // Result describes a commit.
 type Result struct {
 	Name  string
-	Index uint64 // of the log; 0 if nothing has changed, or after a fallback
+	Index uint64 // of the log; 0 if nothing has changed
 }
 
 // A Transaction is an open transaction.
@@ -60,9 +58,6 @@ type Transaction struct {
 // Commit changes files in one transaction.
 func Commit(ctx context.Context, tree string, files map[string][]byte, o Options) (Result, error) {
 	t, err := Open(tree, o)
-	if errors.Is(err, ErrUnsupported) && o.Fallback && o.Confirm == 0 {
-		return Result{}, draft.For(tree, o.Author, func() error { return saveSingly(ctx, tree, files, o.Expect) })
-	}
 	if err != nil {
 		return Result{}, err
 	}

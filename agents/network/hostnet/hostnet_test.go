@@ -16,6 +16,7 @@ import (
 	"etcpve/cfs/format/interfaces"
 	"etcpve/cfs/layout/draft"
 	"etcpve/fixtures/long"
+	"etcpve/fixtures/mounted"
 )
 
 const isolatedVariable = "HOSTNET_TEST_ISOLATED"
@@ -210,6 +211,8 @@ func TestInterfacesOfOtherManagersAreLeftAlone(t *testing.T) {
 
 func TestAPinnedNameFollowsTheCard(t *testing.T) {
 	m := newMachine(t)
+	m.Tree = mounted.Dir(t, "n1") // pinning is a transaction
+	m.must(os.MkdirAll(m.Tree+"/nodes/n1", 0o755))
 	m.must(m.apply(bridged))
 	pins, err := m.Pin(t.Context(), Pinning{Prefix: "nic"})
 	if got, want := fmt.Sprint(pins, err), "[{eth0 nic0 02:00:00:00:00:01}] <nil>"; got != want {

@@ -190,7 +190,7 @@ func (n Node) Pin(ctx context.Context, p Pinning) ([]Pin, error) {
 	if err := Check(n.Path(), text); err != nil {
 		return nil, err
 	}
-	_, err = tx.Commit(ctx, n.Tree, map[string][]byte{path: []byte(list), n.Path(): []byte(text)}, tx.Options{Fallback: true, Message: "Pin the names of network cards"})
+	_, err = tx.Commit(ctx, n.Tree, map[string][]byte{path: []byte(list), n.Path(): []byte(text)}, tx.Options{Message: "Pin the names of network cards"})
 	return added, err
 }
 

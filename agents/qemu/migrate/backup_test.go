@@ -54,12 +54,7 @@ var writtenDisks = map[string]string{"virtio1": "shared:100/vm-100-disk-1.qcow2"
 func newBackedUp(t *testing.T) *backedUp {
 	c := &backedUp{cluster: newCluster(t)}
 	c.withCores(2, 4)
-	vault := memory.Dir(t)
-	for i := 1; i <= 2; i++ {
-		storages, err := os.ReadFile(filepath.Join(c.tree(i), "storage.cfg"))
-		c.must(err)
-		c.write(i, "storage.cfg", fmt.Sprintf("%s\ndatastore: vault\n\tpath %s\n\tshared 1\n", storages, vault))
-	}
+	c.addStorages("datastore: vault\n\tpath " + memory.Dir(t) + "\n\tshared 1\n")
 	boot := c.volume("shared", "raw", "boot")
 	c.must(os.WriteFile(c.path(1, boot), append(randomWriter, make([]byte, 1<<20-512)...), 0o600))
 	for id, format := range map[string]string{"shared": "qcow2", "local": "raw"} {
@@ -69,13 +64,6 @@ func newBackedUp(t *testing.T) *backedUp {
 	c.vm("boot: order=virtio0;virtio1;virtio2", "virtio0: "+boot, "virtio1: "+writtenDisks["virtio1"]+",iothread=1", "virtio2: "+writtenDisks["virtio2"])
 	c.do(1, verbs.Start)
 	return c
-}
-
-func (c *cluster) path(i int, volume string) string {
-	c.Helper()
-	path, err := c.place(i).Catalog.Path(volume)
-	c.must(err)
-	return path
 }
 
 // letWrite waits until the guest has written. It also changes a chunk that nothing else touches, so

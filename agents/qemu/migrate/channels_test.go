@@ -2,23 +2,18 @@ package migrate
 
 import (
 	"bytes"
-	"context"
 	"crypto/rand"
 	"fmt"
 	"os"
 	"regexp"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
 
-	"etcpve/agents/guest/job"
-	"etcpve/agents/guest/move"
-	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/qemu/verbs"
 )
 
@@ -163,43 +158,4 @@ func TestMemoryMovesOverSeveralConnections(t *testing.T) {
 		t.Errorf("bytes on each connection to a node with one core: %d, want one", sizes)
 	}
 	c.hasPattern(1, pattern)
-}
-
-// A oneStream is the target of an older release, which knows neither the offer of channels nor dirty bitmaps.
-type oneStream struct {
-	move.Arrivals
-	joined *atomic.Int32
-}
-
-func (o oneStream) Start(ctx context.Context, j job.Job, q move.Request) (int, error) {
-	q.Channels = 0
-	return o.Arrivals.Start(ctx, j, q)
-}
-
-func (o oneStream) Join(ctx context.Context, j job.Job, c *tunnel.Conn, ask string) error {
-	if ask == move.AskChannel {
-		return fmt.Errorf("unknown request %q", ask)
-	}
-	o.joined.Add(1)
-	return o.Arrivals.Join(ctx, j, c, ask)
-}
-
-func (o oneStream) Loaded(ctx context.Context, j job.Job, q move.Request) error {
-	if n := o.joined.Load(); n != 1 {
-		return fmt.Errorf("the state took %d connections, want one", n)
-	}
-	return o.Arrivals.Loaded(ctx, j, move.Request{Ask: q.Ask})
-}
-
-func TestAnOlderNodeGetsOneConnection(t *testing.T) {
-	c := newCluster(t)
-	c.withCores(1, 16)
-	c.halt(2, syscall.SIGTERM)
-	c.spawn(2, "GOMAXPROCS=16", oneStreamEnv+"=1")
-	c.vm("scsi0: " + c.volume("shared", "qcow2", "one"))
-	c.do(1, verbs.Start)
-	pattern := c.fillMemory(1)
-	c.do(1, Migrate, "target", "n2", "online", "1")
-	c.status(2, "running")
-	c.hasPattern(2, pattern)
 }

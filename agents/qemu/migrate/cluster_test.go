@@ -12,7 +12,6 @@ import (
 	"os/signal"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -28,20 +27,22 @@ import (
 	"etcpve/agents/qemu/verbs"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/storagetest"
-	"etcpve/cfs/join"
+	"etcpve/cfs/format/holding"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
 	"etcpve/fixtures/await"
+	"etcpve/fixtures/mounted"
 	"etcpve/plugins/storage/datastore"
 	"etcpve/plugins/storage/dir"
 )
 
-// A cluster is two nodes that share one tree, each with its own storages below
-// the same names, and agents in processes of their own. Its VMs are real and run
-// under TCG.
+// A cluster is two nodes, each with a pmxcfs and with agents in a process of their own. Its VMs are real
+// and run under TCG. The test and n1 see the local storages of n1. The agents of n2 have a mount
+// namespace in which the same paths lead to the storages of n2.
 type cluster struct {
 	*testing.T
 	dir, run string // run is short, because it is part of socket addresses
+	daemons  []*mounted.Daemon
 	agents   [3]*exec.Cmd
 }
 
@@ -55,8 +56,8 @@ const onlyTasksEnv = "MIGRATE_TEST_ONLY_TASKS"
 // anyMultifdEnv makes a node use several connections with any version of QEMU. Its agents must not be killed.
 const anyMultifdEnv = "MIGRATE_TEST_ANY_MULTIFD"
 
-// oneStreamEnv makes a node take the state of a VM as releases did that knew only one connection.
-const oneStreamEnv = "MIGRATE_TEST_ONE_STREAM"
+// ownStoragesEnv names a directory that the node mounts on the path of the local storages.
+const ownStoragesEnv = "MIGRATE_TEST_OWN_STORAGES"
 
 func TestMain(m *testing.M) {
 	if len(os.Args) == 3 && os.Args[1] == tpm.RelayFlag {
@@ -89,6 +90,11 @@ func placeOf(tree, name, run string) node.Node {
 
 // serveNode is the agents of VMs and of tasks until ctx ends.
 func serveNode(ctx context.Context, p node.Node) error {
+	if own := os.Getenv(ownStoragesEnv); own != "" {
+		if err := syscall.Mount(own, filepath.Join(filepath.Dir(own), "n1"), "", syscall.MS_BIND, ""); err != nil {
+			return fmt.Errorf("mount the local storages: %w", err)
+		}
+	}
 	o := qemu.Options{Tree: p.Tree, Node: p.Node, RunDir: p.RunDir, Locks: p.Locks, NoKVM: true, BootID: "boot-1", Free: p.Catalog, Volumes: storages.Resolver{Catalog: p.Catalog}, Log: p.Log}
 	agent, err := qemu.New(o)
 	if err != nil {
@@ -101,9 +107,6 @@ func serveNode(ctx context.Context, p node.Node) error {
 	moves := Verbs(p, arrivals)
 	if os.Getenv(anyMultifdEnv) != "" {
 		moves.Guests = vms{Receiver: arrivals, at: p}
-	}
-	if os.Getenv(oneStreamEnv) != "" {
-		moves.Arrivals = oneStream{moves.Arrivals, new(atomic.Int32)}
 	}
 	all := task.Options{Tree: p.Tree, Node: p.Node, LogDir: filepath.Join(p.RunDir, "tasks"), Log: p.Log,
 		Handlers: map[string]task.Handler{}, Repairs: map[string]task.Handler{}}
@@ -133,59 +136,60 @@ func serveNode(ctx context.Context, p node.Node) error {
 
 func newCluster(t *testing.T) *cluster {
 	t.Helper()
+	return newClusterOf(t, 2)
+}
+
+// newClusterOf can add a third node, which has no agents.
+func newClusterOf(t *testing.T, nodes int) *cluster {
+	t.Helper()
 	for _, program := range []string{"qemu-system-x86_64", "qemu-img"} {
 		if _, err := exec.LookPath(program); err != nil {
 			t.Skip(err)
 		}
 	}
+	daemons := mounted.Cluster(t, nodes)
 	run, err := os.MkdirTemp("", "qg")
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &cluster{T: t, dir: t.TempDir(), run: run}
+	c := &cluster{T: t, dir: t.TempDir(), run: run, daemons: daemons}
 	t.Cleanup(c.end)
-	authority, err := join.NewAuthority(time.Now())
-	c.must(err)
-	cert, _, err := authority.PEM()
-	c.must(err)
-	for _, name := range []string{"power", ".status", ".holders"} {
-		c.must(os.MkdirAll(filepath.Join(c.dir, name), 0o755))
+	for i := range nodes {
+		c.must(os.Mkdir(c.storages(i+1), 0o755))
+		c.must(os.MkdirAll(filepath.Join(c.tree(1), task.Dir(fmt.Sprint("n", i+1))), 0o755))
 	}
-	for i := 1; i <= 2; i++ {
-		c.node(i, authority, cert)
+	for _, name := range []string{layout.PowerDir, holding.Dir} { // an agent would notice a new one only after a second
+		c.must(os.MkdirAll(filepath.Join(c.tree(1), name), 0o755))
 	}
+	c.write(1, "storage.cfg", fmt.Sprintf("dir: local\n\tpath %[1]s/local\n\tcontent images,iso\n\ndir: other\n\tpath %[1]s/other\n\tcontent images\n\n"+
+		"dir: shared\n\tpath %[2]s/shared\n\tcontent images,iso\n\tshared 1\n\ndir: first\n\tpath %[1]s/first\n\tcontent images\n\tnodes n1\n",
+		c.storages(1), c.dir))
 	for i := 1; i <= 2; i++ {
 		c.spawn(i)
 	}
 	return c
 }
 
-// node makes the tree of a node: what the cluster has in common is linked.
-func (c *cluster) node(i int, authority *join.Authority, cert []byte) {
+func (c *cluster) tree(i int) string { return c.daemons[i-1].Dir }
+
+// storages returns the directory in which the test finds the local storages of a node.
+func (c *cluster) storages(i int) string { return filepath.Join(c.dir, fmt.Sprint("n", i)) }
+
+// addStorages appends sections to storage.cfg.
+func (c *cluster) addStorages(sections string) {
 	c.Helper()
-	tree := c.tree(i)
-	c.must(os.MkdirAll(tree, 0o755))
-	for _, name := range []string{"nodes", "power", ".status", ".holders"} {
-		c.must(os.Symlink(filepath.Join(c.dir, name), filepath.Join(tree, name)))
-	}
-	name := fmt.Sprintf("n%d", i)
-	for _, dir := range []string{"qemu-server", "lxc", "tasks"} {
-		c.must(os.MkdirAll(filepath.Join(c.dir, "nodes", name, dir), 0o755))
-	}
-	key, text, err := join.NewKey()
+	text, err := os.ReadFile(filepath.Join(c.tree(1), "storage.cfg"))
 	c.must(err)
-	own, err := authority.Issue(name, "", nil, key.Public(), time.Now())
-	c.must(err)
-	c.write(i, "nodes/"+name+"/pve-ssl.pem", string(own))
-	c.write(i, "nodes/"+name+"/pve-ssl.key", string(text))
-	c.write(i, "pve-root-ca.pem", string(cert))
-	c.write(i, ".members", fmt.Sprintf(`{"nodename": "%s", "nodelist": {"n1": {"online": 1, "ip": "127.0.0.1"}, "n2": {"online": 1, "ip": "127.0.0.1"}, "n3": {"online": 0}}}`, name))
-	c.write(i, "storage.cfg", fmt.Sprintf("dir: local\n\tpath %s/a\n\tcontent images,iso\n\ndir: other\n\tpath %s/b\n\tcontent images\n\n"+
-		"dir: shared\n\tpath %s\n\tcontent images,iso\n\tshared 1\n\ndir: first\n\tpath %s/first\n\tcontent images\n\tnodes n1\n",
-		tree, tree, filepath.Join(c.dir, "shared"), tree))
+	c.write(1, "storage.cfg", string(text)+"\n"+sections)
 }
 
-func (c *cluster) tree(i int) string { return filepath.Join(c.dir, fmt.Sprintf("tree%d", i)) }
+// path returns the file in which the test finds a volume of a node.
+func (c *cluster) path(i int, volume string) string {
+	c.Helper()
+	path, err := c.place(i).Catalog.Path(volume)
+	c.must(err)
+	return strings.Replace(path, c.storages(1), c.storages(i), 1)
+}
 
 func (c *cluster) place(i int) node.Node {
 	return placeOf(c.tree(i), fmt.Sprintf("n%d", i), fmt.Sprintf("%s/%d", c.run, i))
@@ -198,6 +202,10 @@ func (c *cluster) spawn(i int, env ...string) {
 	agents := exec.Command(os.Args[0], "-test.run=^$")
 	agents.Env = append(os.Environ(), agentEnv+"="+p.Tree+":"+p.Node+":"+p.RunDir)
 	agents.Env = append(agents.Env, env...)
+	if i != 1 {
+		agents.Env = append(agents.Env, ownStoragesEnv+"="+c.storages(i))
+		agents.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
+	}
 	agents.Stderr = prefixed{c.T, p.Node}
 	c.must(agents.Start())
 	c.agents[i] = agents
@@ -300,7 +308,7 @@ func (c *cluster) drop(i int, kind string, params ...string) {
 
 // file returns the newest task of a type on a node, "" while there is none.
 func (c *cluster) file(i int, kind string) string {
-	found, _ := filepath.Glob(filepath.Join(c.dir, fmt.Sprintf("nodes/n%d/tasks/UPID:*:%s:*@pam:", i, kind))) // the pattern is well formed
+	found, _ := filepath.Glob(filepath.Join(c.tree(i), fmt.Sprintf("nodes/n%d/tasks/UPID:*:%s:*@pam:", i, kind))) // the pattern is well formed
 	if len(found) == 0 {
 		return ""
 	}
@@ -310,7 +318,7 @@ func (c *cluster) file(i int, kind string) string {
 
 // conf returns the configuration that a node has of the VM.
 func (c *cluster) conf(i int) string {
-	text, _ := os.ReadFile(filepath.Join(c.dir, fmt.Sprintf("nodes/n%d/qemu-server/100.conf", i))) // "" if there is none
+	text, _ := os.ReadFile(filepath.Join(c.tree(i), fmt.Sprintf("nodes/n%d/qemu-server/100.conf", i))) // "" if there is none
 	return string(text)
 }
 
@@ -355,10 +363,8 @@ func content(word string) []byte { return bytes.Repeat([]byte(fmt.Sprintf("%-16s
 // holds requires that a volume of a node has the content of a word.
 func (c *cluster) holds(i int, volume, word string) {
 	c.Helper()
-	path, err := c.place(i).Catalog.Path(volume)
-	c.must(err)
 	raw := filepath.Join(c.TempDir(), "raw")
-	out, err := exec.Command("qemu-img", "convert", "-U", "-O", "raw", path, raw).CombinedOutput()
+	out, err := exec.Command("qemu-img", "convert", "-U", "-O", "raw", c.path(i, volume), raw).CombinedOutput()
 	if err != nil {
 		c.Fatalf("n%d: %s: %v: %s", i, volume, err, out)
 	}
@@ -367,14 +373,14 @@ func (c *cluster) holds(i int, volume, word string) {
 	}
 }
 
-// volumes lists what a node's storages have of the VM.
+// volumes lists what a node's local storages have of the VM.
 func (c *cluster) volumes(i int, ids ...string) (all []string) {
 	c.Helper()
 	for _, id := range ids {
-		infos, err := c.place(i).Catalog.List(c.Context(), id, "images", 100)
-		c.must(err)
-		for _, v := range infos {
-			all = append(all, id+":"+v.Name)
+		files, err := os.ReadDir(filepath.Join(c.storages(i), id, "images/100"))
+		c.must(draft.IgnoreMissing(err))
+		for _, f := range files {
+			all = append(all, id+":100/"+f.Name())
 		}
 	}
 	return all

@@ -1,6 +1,9 @@
 package migrate
 
 import (
+	"bytes"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -8,6 +11,7 @@ import (
 	"testing"
 
 	"etcpve/agents/qemu/verbs"
+	"etcpve/cfs/layout"
 	"etcpve/fixtures/system"
 )
 
@@ -78,7 +82,7 @@ func TestAPausedVMGetsItsDisksIfTheTargetDiesAtTheHandOver(t *testing.T) {
 	c.must(err)
 	c.spawn(2)
 	c.until("the commit", func() bool {
-		text, err := os.ReadFile(filepath.Join(c.dir, "power/100"))
+		text, err := os.ReadFile(filepath.Join(c.tree(1), "power/100"))
 		return err == nil && string(text) != asked
 	})
 	c.halt(2, syscall.SIGKILL)
@@ -94,4 +98,49 @@ func TestAPausedVMGetsItsDisksIfTheTargetDiesAtTheHandOver(t *testing.T) {
 	c.do(2, verbs.Resize, "disk", "scsi0", "size", "16M")
 	c.here(2, "scsi0: shared:100/vm-100-disk-0.qcow2,size=16M")
 	c.status(2, "paused")
+}
+
+// fillTree saves files until the tree has no byte left, and returns their directory.
+func (c *cluster) fillTree() string {
+	c.Helper()
+	dir := filepath.Join(c.tree(1), "filler")
+	c.must(os.Mkdir(dir, 0o755))
+	for i, size := 0, layout.MaxFile; size > 0; i++ {
+		err := os.WriteFile(filepath.Join(dir, fmt.Sprint(i)), bytes.Repeat([]byte("x"), size), 0o640)
+		if errors.Is(err, syscall.ENOSPC) {
+			size /= 2
+		} else {
+			c.must(err)
+		}
+	}
+	return dir
+}
+
+func TestAVMGoesOnAtItsSourceIfTheTreeHasNoRoomForTheHandOver(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	const longer = "a-storage-with-a-longer-name" // so the configuration grows
+	c.addStorages("dir: " + longer + "\n\tpath " + c.storages(1) + "/" + longer + "\n\tcontent images\n")
+	c.vm("scsi0: " + c.volume("local", "raw", "one") + ",size=8M")
+	c.do(1, verbs.Start)
+
+	// The node's lock of the VM holds the source back in the hand-over.
+	c.halt(2, syscall.SIGTERM)
+	c.drop(1, Migrate, "target", "n2", "online", "1", "with-local-disks", "1", "targetstorage", longer)
+	c.until("the lock of the migration", func() bool { return strings.Contains(c.conf(1), "lock: migrate") })
+	unlock, err := c.place(1).Lock(t.Context(), 100)
+	c.must(err)
+	c.spawn(2)
+	c.until("the hand-over", func() bool { return strings.Contains(c.file(1, Migrate), "handing-over: 1") })
+	filler := c.fillTree()
+	unlock()
+	c.status(1, "running")
+
+	c.must(os.RemoveAll(filler))
+	c.awaitEnd(1, Migrate)
+	if got := c.file(1, Migrate); !strings.Contains(got, "cannot hand the guest over") {
+		t.Errorf("the migration has ended with\n%s\nwant a failed hand-over", got)
+	}
+	c.until("the target has freed its copy", func() bool { return c.volumes(2, longer) == nil })
+	c.whole("running")
 }

@@ -11,22 +11,20 @@ import (
 	"testing"
 	"time"
 
+	"etcpve/agents/guest/holder"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/qemu/verbs"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/tasks"
+	"etcpve/cfs/layout"
 	"etcpve/fixtures/system"
 )
 
 // beginMigrationToSilentNode starts a migration from n2 that keeps its lock, because n3 does not answer.
 func (c *cluster) beginMigrationToSilentNode() {
 	c.Helper()
-	c.must(os.MkdirAll(filepath.Join(c.dir, task.Dir("n3")), 0o755))
-	members, err := os.ReadFile(filepath.Join(c.tree(2), ".members"))
-	c.must(err)
-	c.write(2, ".members", strings.Replace(string(members), `"online": 0`, `"online": 1`, 1))
 	c.drop(2, Migrate, "target", "n3", "online", "1")
 	c.until("the lock of the next migration", func() bool { return strings.Contains(c.conf(2), "lock: migrate") })
 }
@@ -44,7 +42,7 @@ func (c *cluster) checkLockLastsAsLongAsMigration() {
 
 func TestALateRepairOnTheSourceLeavesTheNextMigrationLocked(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
+	c := newClusterOf(t, 3)
 	c.halt(2, syscall.SIGTERM)
 	c.spawn(2, onlyTasksEnv+"=1") // so the source still waits for the VM to resume when it is killed
 	c.vm()
@@ -68,14 +66,14 @@ func TestALateRepairOnTheSourceLeavesTheNextMigrationLocked(t *testing.T) {
 
 func TestALateRepairOnTheTargetLeavesTheNextMigrationLocked(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
+	c := newClusterOf(t, 3)
 	c.vm()
 	c.do(1, Migrate, "target", "n2")
 	c.beginMigrationToSilentNode()
 
-	// This is the file of a receiving task whose process was killed at the hand-over.
+	// This is the file of a receiving task whose process was killed while it waited for the operation lock.
 	const killed = "UPID:n2:003FFFFF:00000001:00000001:" + Tunnel + ":100:root@pam:"
-	c.write(2, filepath.Join(task.Dir("n2"), killed), requestOf(Tunnel, []string{"source", "n1", "session", "first", "commit", "1"}).String())
+	c.write(2, filepath.Join(task.Dir("n2"), killed), requestOf(Tunnel, []string{"source", "n1", "session", "first", tasks.LockKey, "100=" + string(tasks.Waiting)}).String())
 	c.until("the repair", func() bool {
 		f, err := task.Named(c.tree(2), "n2", killed)
 		return err == nil && strings.Contains(f.Status, "its agent ended")
@@ -118,15 +116,18 @@ func TestALateRepairCleansUpAfterAVMThatIsGoneOrOnAThirdNode(t *testing.T) {
 	for name, path := range map[string]string{"gone": "nodes/n3/100.conf", "on a third node": "nodes/n3/qemu-server/100.conf"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := newCluster(t)
+			c := newClusterOf(t, 3)
 			volume := c.volume("local", "raw", "one")
 			c.vm("scsi0: " + volume)
 			c.do(1, verbs.Start)
 			c.halt(1, syscall.SIGKILL)
-			c.must(os.MkdirAll(filepath.Join(c.dir, "nodes/n3/qemu-server"), 0o755))
-			c.must(os.Rename(filepath.Join(c.dir, "nodes/n1/qemu-server/100.conf"), filepath.Join(c.dir, path)))
+			c.must(os.Rename(filepath.Join(c.tree(1), "nodes/n1/qemu-server/100.conf"), filepath.Join(c.tree(1), path)))
 			if name != "gone" {
-				c.write(1, holding.Path(100), "node: n3\nkind: qemu\nstate: running\n")
+				_, err := holder.Update(t.Context(), c.tree(1), 100, func(r *holding.Record) bool {
+					*r = holding.Record{Node: "n3", Kind: layout.QEMU, State: holding.Running}
+					return true
+				})
+				c.must(err)
 			}
 
 			// This is the file of a task that was killed at the hand-over.

@@ -8,7 +8,6 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"etcpve/agents/guest/guestkit"
@@ -122,21 +121,11 @@ func (l live) Send(ctx context.Context, m *move.Move) error {
 	if vm.Channels, err = l.wake(ctx, m, disks); err != nil {
 		return err
 	}
-	relays, end := context.WithCancel(ctx)
-	var running sync.WaitGroup
-	defer running.Wait()
-	defer end()
 	var marks []fleece.Marks
-	err = vm.WhileMirroring(ctx, livecopy.Mirrors{Drives: disks, Limit: m.Limit, Join: joiner(m, move.AskDisk)}, func(ctx context.Context) error {
+	err = vm.WhileMirroring(ctx, livecopy.Mirrors{Drives: disks, Limit: m.Limit, Join: diskJoiner(m)}, func(ctx context.Context) error {
 		marks = vm.ListMarks(ctx, l.effect)
 		send := func(ctx context.Context, onPause func()) error { return l.sendState(ctx, m, vm, onPause) }
-		if vm.Channels > 0 {
-			return vm.SendOver(ctx, livecopy.StateLimit(m.Config, m.Limit), channelOpener(m), send)
-		}
-		if err := vm.Relay(relays, &running, livecopy.Memory, joiner(m, move.AskMemory)); err != nil { // to an older release
-			return err
-		}
-		return send(ctx, func() {})
+		return vm.SendOver(ctx, livecopy.StateLimit(m.Config, m.Limit), channelOpener(m), send)
 	})
 	if err != nil {
 		return err
@@ -151,7 +140,7 @@ func (l live) Send(ctx context.Context, m *move.Move) error {
 	return m.Ask(ctx, move.Request{Ask: move.AskReady, Arrival: rest})
 }
 
-// afterState is what follows the state of a VM. Older releases neither send nor read it.
+// afterState is what follows the state of a VM.
 type afterState struct {
 	Marks []fleece.Marks `json:",omitempty"`
 }
@@ -194,7 +183,7 @@ func blanks(ctx context.Context, m *move.Move) (disks []string, err error) {
 }
 
 // wake starts a QEMU on the other node that has the hardware of this one. It returns over
-// how many connections that takes the memory, or 0 if the node has an older release.
+// how many connections that takes the memory.
 func (l live) wake(ctx context.Context, m *move.Move, disks []string) (channels int, err error) {
 	effect := cmdline.Config{}
 	for key, value := range l.effect {
@@ -234,10 +223,10 @@ func channelOpener(m *move.Move) func(context.Context) (*tunnel.Conn, error) {
 	}
 }
 
-// joiner connects QEMU with the one on the other node.
-func joiner(m *move.Move, ask string) func(context.Context, net.Conn) error {
+// diskJoiner connects QEMU with the server of disks on the other node.
+func diskJoiner(m *move.Move) func(context.Context, net.Conn) error {
 	return func(ctx context.Context, local net.Conn) error {
-		c, err := m.Join(ctx, ask)
+		c, err := m.Join(ctx, move.AskDisk)
 		if err != nil {
 			return err
 		}

@@ -99,9 +99,7 @@ func TestATemplateStaysProtectedAndItsCloneKeepsItsSnapshots(t *testing.T) {
 	c.do(1, verbs.Template)
 	c.do(1, Migrate, "target", "n2")
 	const base = "local:100/base-100-disk-0.qcow2"
-	path, err := c.place(2).Catalog.Path(base)
-	c.must(err)
-	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o444 {
+	if info, err := os.Stat(c.path(2, base)); err != nil || info.Mode().Perm() != 0o444 {
 		t.Errorf("the base is %v, %v; want it read-only", info, err)
 	}
 	c.do(2, Migrate, "target", "n1")
@@ -124,11 +122,7 @@ func TestATemplateStaysProtectedAndItsCloneKeepsItsSnapshots(t *testing.T) {
 func TestStoragesThatAreNotWhatTheySeemAreRefused(t *testing.T) {
 	c := newCluster(t)
 	usb, same := t.TempDir(), t.TempDir()
-	for i := 1; i <= 2; i++ {
-		storages, err := os.ReadFile(filepath.Join(c.tree(i), "storage.cfg"))
-		c.must(err)
-		c.write(i, "storage.cfg", fmt.Sprintf("%s\ndir: usb\n\tpath %s\n\tcontent images\n\tis_mountpoint 1\n\ndir: same\n\tpath %s\n\tcontent images\n", storages, usb, same))
-	}
+	c.addStorages(fmt.Sprintf("dir: usb\n\tpath %s\n\tcontent images\n\tis_mountpoint 1\n\ndir: same\n\tpath %s\n\tcontent images\n", usb, same))
 	c.vm("scsi0: usb:100/vm-100-disk-0.raw")
 	c.refuse("mount", "target", "n2")
 	c.vm()
@@ -205,10 +199,12 @@ func TestDrivesThatAreEditedDuringAMigration(t *testing.T) {
 }
 
 func TestWhatCannotMoveIsRefused(t *testing.T) {
-	c := newCluster(t)
+	c := newClusterOf(t, 3)
+	c.daemons[2].Stop()
+	c.daemons[0].AwaitOnline(t, 2)
 	disk := c.volume("local", "raw", "one")
-	c.must(os.MkdirAll(filepath.Join(c.tree(1), "a/template/iso"), 0o755))
-	c.must(os.WriteFile(filepath.Join(c.tree(1), "a/template/iso/x.iso"), nil, 0o600))
+	c.must(os.MkdirAll(filepath.Join(c.storages(1), "local/template/iso"), 0o755))
+	c.must(os.WriteFile(filepath.Join(c.storages(1), "local/template/iso/x.iso"), nil, 0o600))
 	c.vm("scsi0: " + disk)
 	c.refuse("target is local node", "target", "n1")
 	c.refuse("no such cluster node 'n9'", "target", "n9")
@@ -265,7 +261,7 @@ func TestFailureOnTheOtherNodeUndoesAll(t *testing.T) {
 // the file at that moment.
 func (c *cluster) stop(i int, kind string) {
 	c.Helper()
-	found, _ := filepath.Glob(filepath.Join(c.dir, fmt.Sprintf("nodes/n%d/tasks/UPID:*:%s:*@pam:", i, kind))) // the pattern is well formed
+	found, _ := filepath.Glob(filepath.Join(c.tree(i), fmt.Sprintf("nodes/n%d/tasks/UPID:*:%s:*@pam:", i, kind))) // the pattern is well formed
 	if text := c.file(i, kind); strings.Contains(text, "\nstop: ") || len(found) == 0 {
 		return
 	}
@@ -312,7 +308,7 @@ func TestRunningVMMovesWithItsMemory(t *testing.T) {
 	c.holds(1, "other:100/vm-100-disk-0.qcow2", "one")
 	c.do(1, verbs.Resume)
 	c.status(1, "running")
-	if text, err := os.ReadFile(filepath.Join(c.dir, "power/100")); string(text) != "running\n" {
+	if text, err := os.ReadFile(filepath.Join(c.tree(1), "power/100")); string(text) != "running\n" {
 		t.Errorf("power: %q, %v", text, err)
 	}
 }

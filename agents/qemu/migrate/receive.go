@@ -49,16 +49,11 @@ func (arrivals) Join(ctx context.Context, j job.Job, c *tunnel.Conn, ask string)
 		return err
 	}
 	defer release()
-	filtered := stateConn{local, state.WithoutPrivateSection(local)}
-	switch ask {
-	case move.AskDisk:
+	if ask == move.AskDisk {
 		return c.Join(local)
-	case move.AskMemory:
-		err = c.Join(filtered)
-	default:
-		if err = c.Send(struct{}{}); err == nil {
-			err = c.Deliver(filtered)
-		}
+	}
+	if err = c.Send(struct{}{}); err == nil {
+		err = c.Deliver(stateConn{local, state.WithoutPrivateSection(local)})
 	}
 	if err != nil {
 		return vm.ExplainExit(ctx, err)

@@ -16,11 +16,7 @@ func TestALiveMigrationToAThinDeviceStaysThin(t *testing.T) {
 	c := newCluster(t)
 	devices := storagetest.ThinDevices{Dir: c.place(2).RunDir}
 	storagetest.UseThinDevices(t, devices.Dir)
-	for i := 1; i <= 2; i++ {
-		text, err := os.ReadFile(c.tree(i) + "/storage.cfg")
-		c.must(err)
-		c.write(i, "storage.cfg", string(text)+"\nlvmthin: thin\n\tvgname vg\n\tthinpool pool\n\nlvmthin: small\n\tvgname other\n\tthinpool small\n")
-	}
+	c.addStorages("lvmthin: thin\n\tvgname vg\n\tthinpool pool\n\nlvmthin: small\n\tvgname other\n\tthinpool small\n")
 	disk := c.volume("local", "raw", "one")
 	source, err := c.place(1).Catalog.Path(disk)
 	c.must(err)
@@ -49,11 +45,7 @@ func TestALiveMigrationToAThinDeviceStaysThin(t *testing.T) {
 func TestAMigrationThatDoesNotFitIsRefusedBeforeItCopies(t *testing.T) {
 	dir := storagetest.Ext4(t, 8)
 	c := newCluster(t)
-	for i := 1; i <= 2; i++ {
-		text, err := os.ReadFile(c.tree(i) + "/storage.cfg")
-		c.must(err)
-		c.write(i, "storage.cfg", string(text)+"\ndir: tight\n\tpath "+dir+"\n\tcontent images\n")
-	}
+	c.addStorages("dir: tight\n\tpath " + dir + "\n\tcontent images\n")
 	disk := c.volume("local", "raw", "one")
 	source, err := c.place(1).Catalog.Path(disk)
 	c.must(err)

@@ -119,16 +119,16 @@ func TestDestroyPurges(t *testing.T) {
 	n.do(Create, 100, blank("scsi0", "local:1")...)
 	n.must(os.MkdirAll(filepath.Join(n.Tree, "ha"), 0o755))
 	n.must(n.Node.Write(n.Context(), "ha/resources.cfg", "vm: 100\n\tstate stopped\n\nvm: 101\n\tstate started\n"))
-	n.must(n.Node.Write(n.Context(), "ha/rules.cfg", "node-affinity: a\n\tnodes n1\n\tresources vm:100\n\nresource-affinity: b\n\tresources vm:100,vm:101\n"))
-	n.must(n.Node.Write(n.Context(), "jobs.cfg", "vzdump: x\n\tvmid 100,101\n"))
+	n.must(n.Node.Write(n.Context(), "ha/rules.cfg", "node-affinity: near\n\tnodes n1\n\tresources vm:100\n\nresource-affinity: apart\n\taffinity negative\n\tresources vm:100,vm:101\n"))
+	n.must(n.Node.Write(n.Context(), "jobs.cfg", "vzdump: x\n\tschedule daily\n\tvmid 100,101\n"))
 	n.disk(100, "qcow2")
 	n.refuse("unable to remove VM 100 - used in HA resources and purge parameter not set", Destroy, 100)
 	n.do(Destroy, 100, "purge", "1", "destroy-unreferenced-disks", "1")
 	n.volumes("local", 100)
 	for file, want := range map[string]string{
 		"ha/resources.cfg": "vm: 101\n\tstate started\n",
-		"ha/rules.cfg":     "resource-affinity: b\n\tresources vm:101\n",
-		"jobs.cfg":         "vzdump: x\n\tvmid 101\n",
+		"ha/rules.cfg":     "resource-affinity: apart\n\taffinity negative\n\tresources vm:101\n",
+		"jobs.cfg":         "vzdump: x\n\tschedule daily\n\tvmid 101\n",
 	} {
 		if text, err := os.ReadFile(filepath.Join(n.Tree, file)); string(text) != want || err != nil {
 			t.Errorf("%s: %q, %v; want %q", file, text, err, want)
@@ -210,7 +210,7 @@ func TestTemplateAndClones(t *testing.T) {
 	n.fillDisk("local:100/vm-100-disk-0.qcow2", "two")
 	n.do(Start, 100)
 	rules := filepath.Join(n.Tree, "firewall")
-	n.must(os.WriteFile(filepath.Join(rules, "101.fw"), []byte("left over"), 0o640))
+	n.must(os.WriteFile(filepath.Join(rules, "101.fw"), []byte("[RULES]\nIN DROP # left over\n"), 0o640))
 	log := n.do(Clone, 100, "newid", "101", "name", "copy", "storage", "other", "format", "raw")
 	if text, err := os.ReadFile(filepath.Join(rules, "101.fw")); !os.IsNotExist(err) {
 		t.Errorf("the clone of a VM without rules has %q, %v", text, err)
@@ -337,7 +337,7 @@ func TestNobodyWritesToTheBaseOfALinkedClone(t *testing.T) {
 	n.do(Create, 100, blank("scsi0", "local:0.01,format=qcow2")...)
 	n.do(Template, 100)
 	n.do(Clone, 100, "newid", "101")
-	n.must(n.Node.Write(n.Context(), n.Path(100), strings.Replace(n.conf(100), "template: 1\n", "", 1)))
+	n.must(n.Node.Write(n.Context(), n.Path(100), strings.Replace(n.conf(100), "template: 1\n", "template: 0\n", 1)))
 	const want = "scsi0: base volume 'local:100/base-100-disk-0.qcow2' is still in use by linked cloned volume"
 	if _, err := n.task(Start, 100); !strings.Contains(fmt.Sprint(err), want) {
 		t.Errorf("%v, want %q", err, want)

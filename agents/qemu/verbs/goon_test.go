@@ -4,7 +4,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"etcpve/cfs/layout/draft"
@@ -25,9 +24,7 @@ func TestNewVMsAreStartedThoughTheAgentDied(t *testing.T) {
 				params = []string{"archive", n.makeArchive("one"), "storage", "local", "pool", "web", "start", "1", "kvm", "0"}
 			}
 			n.must(n.Write(t.Context(), "user.cfg", "user:a@pve:1:0::::::\n\npool:web::::\n"))
-			held, err := os.Open(n.Tree) // whoever writes over a file of a plain folder waits for this lock
-			n.must(err)
-			n.must(syscall.Flock(int(held.Fd()), syscall.LOCK_EX))
+			t.Setenv(stallEnv, "user.cfg")
 			kill := n.spawn()
 			n.drop(c.verb, 103, params...)
 			n.until("the VM", func() bool {
@@ -40,7 +37,7 @@ func TestNewVMsAreStartedThoughTheAgentDied(t *testing.T) {
 			if c.said != "" {
 				n.must(draft.Save(filepath.Join(n.Tree, "power/103"), []byte(c.said), 0o640))
 			}
-			n.must(held.Close())
+			t.Setenv(stallEnv, "")
 			n.spawn()
 			n.until("the end of the task", func() bool { return strings.Contains(n.claimed(c.verb), "\nstatus: ") })
 			n.status(103, c.status)

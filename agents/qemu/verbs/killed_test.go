@@ -34,6 +34,9 @@ import (
 // process of their own they can be killed.
 const agentEnv = "VERBS_TEST_AGENTS"
 
+// stallEnv names a file whose edits wait until the agents end.
+const stallEnv = "VERBS_TEST_STALL"
+
 func TestMain(m *testing.M) {
 	if len(os.Args) == 3 && os.Args[1] == tpm.RelayFlag {
 		os.Exit(tpm.RunRelay(os.Args[2]))
@@ -60,7 +63,14 @@ func placeOf(tree, run string, log *slog.Logger) node.Node {
 func serveNode(tree, run string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
-	if err := runAgents(ctx, placeOf(tree, run, slog.New(slog.NewTextHandler(os.Stderr, nil)))); err != nil {
+	stalling := draft.WithCheck(ctx, func(path string, _, _ []byte) error {
+		if filepath.Base(path) != os.Getenv(stallEnv) {
+			return nil
+		}
+		<-ctx.Done()
+		return ctx.Err()
+	})
+	if err := runAgents(stalling, placeOf(tree, run, slog.New(slog.NewTextHandler(os.Stderr, nil)))); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}

@@ -20,6 +20,7 @@ import (
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
+	"etcpve/fixtures/mounted"
 )
 
 // TestTasksWaitForOneThatHasTheVolumes holds the volumes as a disk move does, and as a clone does.
@@ -186,12 +187,15 @@ func TestACloudInitDriveMovesToAnotherFormat(t *testing.T) {
 
 func TestAHibernatedVMDoesNotWaitForItsVolumes(t *testing.T) {
 	n := newNode(t)
+	mounted.ShowMembers(t, n.Tree, `{"nodename": "n1", "cluster": {"quorate": 1}, "nodelist": {"n1": {"online": 1}, "n2": {"online": 1}}}`)
+	n.end()
+	n.must(n.Node.Write(t.Context(), n.Path(100), "lock: suspended\nscsi0: local:100/vm-100-disk-0.raw\n"))
 	_, err := holder.Update(t.Context(), n.Tree, 100, func(r *holding.Record) bool {
 		*r = holding.Record{Node: "n2", Kind: layout.QEMU, State: holding.Stopped, Volumes: []string{"local:100/vm-100-disk-0.raw"}}
 		return true
 	})
 	n.must(err)
-	n.must(n.Node.Write(t.Context(), n.Path(100), "lock: suspended\nscsi0: local:100/vm-100-disk-0.raw\n"))
+	n.begin()
 	n.fails("still on node n2: "+holder.Hibernated, Start, 100)
 }
 

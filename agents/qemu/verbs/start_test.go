@@ -207,7 +207,7 @@ func TestResumeWithoutCheck(t *testing.T) {
 	n.do(Create, 100, blank()...)
 	n.do(Start, 100)
 	n.do(Suspend, 100)
-	n.must(os.Rename(filepath.Join(n.Tree, n.Path(100)), filepath.Join(n.TempDir(), "100.conf")))
+	n.must(os.Remove(filepath.Join(n.Tree, n.Path(100))))
 	n.refuse("Configuration file 'nodes/n1/qemu-server/100.conf' does not exist", Resume, 100)
 	n.do(Resume, 100, "nocheck", "1")
 	n.status(100, "running")

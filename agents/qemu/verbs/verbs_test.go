@@ -27,10 +27,11 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/layout"
 	"etcpve/fixtures/await"
+	"etcpve/fixtures/mounted"
 	"etcpve/fixtures/system"
 )
 
-// A scene is a directory laid out like the cluster file system, with the agents
+// A scene is a mounted cluster file system, with the agents
 // of VMs and tasks working on it. Its VMs are real and run under TCG.
 type scene struct {
 	testing.TB
@@ -47,14 +48,15 @@ func newNode(t testing.TB) *scene {
 			t.Skip(err)
 		}
 	}
+	tree := mounted.Dir(t, "n1")
 	// A short path, because it is part of socket addresses.
 	run, err := os.MkdirTemp("", "qv")
 	if err != nil {
 		t.Fatal(err)
 	}
 	n := &scene{TB: t, images: t.TempDir()}
-	n.Node = placeOf(t.TempDir(), run, slog.New(slog.NewTextHandler(testWriter{t}, &slog.HandlerOptions{Level: slog.LevelInfo})))
-	for _, path := range []string{"nodes/n1/qemu-server", "nodes/n1/tasks", "power", ".status", "firewall"} {
+	n.Node = placeOf(tree, run, slog.New(slog.NewTextHandler(testWriter{t}, &slog.HandlerOptions{Level: slog.LevelInfo})))
+	for _, path := range []string{"nodes/n1/qemu-server", "nodes/n1/tasks", "power", "firewall"} {
 		n.must(os.MkdirAll(filepath.Join(n.Tree, path), 0o755))
 	}
 	n.must(n.Node.Write(n.Context(), "storage.cfg", fmt.Sprintf("dir: local\n\tpath %s/a\n\tcontent images,iso,snippets,import,backup\n\ndir: other\n\tpath %s/b\n\tcontent images\n", n.images, n.images)))

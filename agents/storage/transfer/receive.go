@@ -73,11 +73,8 @@ func take(ctx context.Context, c storage.Catalog, conn *tunnel.Conn, log *task.L
 	if i < 0 {
 		return fmt.Errorf("volume '%s' cannot be imported from a stream of the formats %v", o.Target, o.Formats)
 	}
-	from := conn.Reader(math.MaxInt64) // the storage is the limit
-	if o.Sparse {
-		from = sparse.NewDecoder(from, math.MaxInt64)
-	}
-	vacant := func(storage.ID) error { return conn.Send(answer{Format: o.Formats[i], Sparse: o.Sparse}) }
+	from := sparse.NewDecoder(conn.Reader(math.MaxInt64), math.MaxInt64) // the storage is the limit
+	vacant := func(storage.ID) error { return conn.Send(answer{Format: o.Formats[i], Sparse: true}) }
 	if _, err := c.Import(ctx, o.Target, storage.Stream{Format: o.Formats[i]}, false, vacant, from); err != nil {
 		return err
 	}

@@ -23,13 +23,13 @@ import (
 type offer struct {
 	Target  string   // volume ID
 	Formats []string // in which the stream can come, the best first
-	Sparse  bool     // the sender can encode runs of zeros; older releases cannot
+	Sparse  bool     // always set: a receiver of release 2027.1.8 decodes runs of zeros only then
 }
 
 // An answer is the reply to an offer, and to a stream.
 type answer struct {
 	Error, Format string
-	Sparse        bool // runs of zeros are to be encoded
+	Sparse        bool // always set: a sender of release 2027.1.8 encodes runs of zeros only then
 }
 
 // Send makes the volume target on a node, in the best format that both storages know.
@@ -58,7 +58,7 @@ func Send(ctx context.Context, from storage.Catalog, volume, node, target string
 	}()
 	to := conn.Stream(ctx, 0)
 	export := func(to io.Writer) error { return from.Export(ctx, volume, storage.Stream{Format: chosen.Format}, to) }
-	if err := sparse.Send(to, chosen.Sparse, export); err != nil {
+	if err := sparse.Send(to, true, export); err != nil {
 		_ = to.Abandon() // the connection may be what failed
 		return errors.Join(<-verdict, err)
 	}

@@ -38,7 +38,7 @@ func RollBack(ctx context.Context, tree, author string) error {
 	if len(files) == 0 {
 		return nil
 	}
-	_, err = tx.Commit(ctx, tree, files, tx.Options{Author: author, Method: "sdn-rollback", Message: "Roll back the pending SDN changes", Expect: read, Fallback: true})
+	_, err = tx.Commit(ctx, tree, files, tx.Options{Author: author, Method: "sdn-rollback", Message: "Roll back the pending SDN changes", Expect: read})
 	return err
 }
 

@@ -21,6 +21,7 @@ import (
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/view"
 	"etcpve/fixtures/golden"
+	"etcpve/fixtures/mounted"
 )
 
 func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
@@ -72,7 +73,7 @@ type api struct {
 
 // serve starts the methods. Ann has the given ACL lines.
 func serve(t *testing.T, acl string) api {
-	tree := resttest.NewTree(t)
+	tree := resttest.In(t, mounted.Dir(t, "n1"))
 	tree.Put("user.cfg", tree.Read("user.cfg")+acl)
 	return api{tree, tree.Serve(methods.Table(methods.Options{Tree: tree.Dir, Node: "n1"}))}
 }
