@@ -13,12 +13,12 @@ import (
 )
 
 // Atomically commits all that do changes through its files at once, or nothing. It may call do several
-// times, also after a commit whose reply was lost. The error is a txdir.ErrUnsupported during an upgrade.
+// times, also after a commit whose reply was lost. For a caller other than root, the error is a txdir.ErrUnsupported.
 func (f Files) Atomically(ctx context.Context, do func(Files) error) error {
 	return f.commitBy(ctx, txdir.Atomically, "", do)
 }
 
-// Together is Atomically, but during an upgrade and in a full tree do saves file by file.
+// Together is Atomically, but in a full tree and for a caller other than root do saves file by file.
 // The message is for the history.
 func (f Files) Together(ctx context.Context, message string, do func(Files) error) error {
 	return f.commitBy(ctx, txdir.Together, message, do)

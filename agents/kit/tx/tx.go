@@ -22,9 +22,8 @@ import (
 
 // The causes of a failure that callers act on. The error's text has the reasons.
 var (
-	ErrConflict    = txdir.ErrConflict
-	ErrRefused     = txdir.ErrRefused
-	ErrUnsupported = txdir.ErrUnsupported
+	ErrConflict = txdir.ErrConflict
+	ErrRefused  = txdir.ErrRefused
 )
 
 // Options describe a transaction. All may be left out.
