@@ -18,6 +18,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/qemu/machine/cmdline"
+	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
 	"etcpve/fixtures/await"
 	mountedtree "etcpve/fixtures/mounted"
@@ -71,7 +72,7 @@ func (n *node) plain() {
 func (n *node) mounted() {
 	n.Helper()
 	n.pmxcfs = mountedtree.Start(n, n.tree, "n1")
-	for _, dir := range []string{"nodes/n1/qemu-server", "nodes/n1/tasks", "power"} {
+	for _, dir := range layout.Skeleton("n1") {
 		n.must(os.MkdirAll(filepath.Join(n.tree, dir), 0o755))
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"etcpve/agents/backup"
 	"etcpve/agents/backup/trial"
+	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/lxc/create"
 	cttrial "etcpve/agents/lxc/trial"
@@ -18,8 +19,9 @@ import (
 
 // trials are those of backups of this node.
 func (p env) trials() trial.Trials {
-	return trial.Trials{Tree: p.Tree, Dir: filepath.Join(filepath.Dir(p.guestRun()), "pve-trial"), Node: func(dir string) (trial.Node, error) {
-		apart := env{Tree: filepath.Join(dir, "tree"), Node: p.Node, Run: filepath.Join(dir, "run"), noKVM: p.noKVM, sealed: true}
+	pmxcfs, _ := host.Own("pmxcfs") // its start says that it is missing
+	return trial.Trials{Tree: p.Tree, Pmxcfs: pmxcfs, Dir: filepath.Join(filepath.Dir(p.guestRun()), "pve-trial"), Node: func(dir string) (trial.Node, error) {
+		apart := env{Tree: filepath.Join(dir, "pve"), Node: p.Node, Run: filepath.Join(dir, "run"), noKVM: p.noKVM, sealed: true}
 		return apart.trialNode()
 	}}
 }

@@ -3,6 +3,8 @@ package wiring
 import (
 	"context"
 	"fmt"
+	"io/fs"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,7 +15,10 @@ import (
 
 	"etcpve/agents/backup"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/storage/datastore/blob"
 	"etcpve/fixtures/long"
+	"etcpve/fixtures/programs"
+	"etcpve/fixtures/system"
 )
 
 // bootPatience is how long a trial may take to boot. The emulated guest needs 10 s of CPU time, and
@@ -36,7 +41,8 @@ func (n *node) do(kind string, params map[string]string) (log string, err error)
 func TestABackupIsTried(t *testing.T) {
 	long.Test(t, "linux-guests")
 	n := newNode(t)
-	n.plain()
+	n.mounted()
+	programs.Install(t, n.dir, "pmxcfs")
 	scratch := t.TempDir()
 	n.write("storage.cfg", "dir: local\n\tpath "+n.dir+"/store\n\tcontent images,backup\n")
 	image := filepath.Join(n.dir, "store/images/100/vm-100-disk-0.raw")
@@ -74,6 +80,76 @@ func TestABackupIsTried(t *testing.T) {
 	n.begin()
 	n.await("the end of the trial", func() bool { left, _ := os.ReadDir(scratch); return len(left) == 0 })
 	n.untouched(scratch, conf)
+}
+
+// TestABootTestLeavesTheClusterAlone ends one boot test from an encrypted datastore by a request, and one by a kill.
+func TestABootTestLeavesTheClusterAlone(t *testing.T) {
+	system.Test(t)
+	n := newNode(t)
+	n.mounted()
+	programs.Install(t, n.dir, "pmxcfs")
+	scratch := t.TempDir()
+	key, err := blob.GenerateKey()
+	n.must(err)
+	n.must(os.Mkdir(filepath.Join(n.tree, "priv/storage"), 0o700))
+	n.write("priv/storage/ds.enc", string(key))
+	n.write("storage.cfg", "dir: local\n\tpath "+n.dir+"/store\n\tcontent images\n\ndatastore: ds\n\tpath "+n.dir+"/ds\n")
+	image := filepath.Join(n.dir, "store/images/100/vm-100-disk-0.raw")
+	n.must(os.MkdirAll(filepath.Dir(image), 0o755))
+	n.must(os.WriteFile(image, make([]byte, 1<<20), 0o600))
+	n.write(example, "memory: 64\nscsi0: local:100/vm-100-disk-0.raw\n")
+	n.begin()
+	if log, err := n.do(backup.Task, map[string]string{"vmid": "100", "storage": "ds"}); err != nil {
+		t.Fatalf("%v\n%s", err, log)
+	}
+	backups, _ := filepath.Glob(n.dir + "/ds/vm/100/*Z")
+	if len(backups) != 1 {
+		t.Fatalf("got the backups %q, want one", backups)
+	}
+	request := "type: " + backup.VerifyTask + "\nvolume: ds:backup/vm/100/" + filepath.Base(backups[0]) + "\ntmpdir: " + scratch + "\n"
+	before := n.filesButTasks()
+	private := filepath.Join(n.run, "pve-trial")
+
+	for i, end := range []func(){
+		func() {
+			_, err := task.StopAllOf(t.Context(), n.tree, "n1", backup.VerifyTask)
+			n.must(err)
+		},
+		func() {
+			n.halt(syscall.SIGKILL)
+			n.await("the end of the private pmxcfs", func() bool { return exec.Command("pgrep", "-f", private+"/db").Run() != nil })
+			n.begin()
+		},
+	} {
+		n.write(fmt.Sprint(task.Dir("n1"), "/request", i), request)
+		n.await("the trial", func() bool { found, _ := filepath.Glob(private + "/run/qemu-server/*.pid"); return len(found) == 1 })
+		end()
+		n.await("the end of the trial", func() bool { left, _ := os.ReadDir(scratch); return len(left) == 0 })
+		n.untouched(scratch, before[example])
+		if after := n.filesButTasks(); !maps.Equal(after, before) {
+			t.Errorf("the tree has changed:\ngot  %q\nwant %q", after, before)
+		}
+	}
+}
+
+// filesButTasks returns the content of the tree's stored files by path, except those of tasks.
+func (n *node) filesButTasks() map[string]string {
+	n.Helper()
+	files := map[string]string{}
+	n.must(fs.WalkDir(os.DirFS(n.tree), ".", func(path string, e fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case path == task.Dir("n1"):
+			return fs.SkipDir
+		case e.Type().IsRegular() && path[0] != '.':
+			content, err := os.ReadFile(filepath.Join(n.tree, path))
+			files[path] = string(content)
+			return err
+		}
+		return nil
+	}))
+	return files
 }
 
 // untouched requires that a trial has left nothing, and that the guest is as it was.

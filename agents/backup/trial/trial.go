@@ -1,7 +1,7 @@
 // Package trial tests a backup by restoring it, booting the guest and deleting it again.
 //
-// The test runs on a private node: a directory laid out like the cluster file system, with agents of
-// its own. So the normal restore and start code is used, and the cluster never sees the guest.
+// The test runs on a private node: a directory with a pmxcfs and agents of its
+// own. So the normal restore and start code is used, and the cluster never sees the guest.
 package trial
 
 import (
@@ -18,12 +18,11 @@ import (
 	"etcpve/agents/guest/kinds"
 	"etcpve/agents/kit/fileflags"
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/guest"
-	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
 )
 
 // A Kind is what a kind of guest knows of being tried.
@@ -51,6 +50,8 @@ type Trials struct {
 	Tree string // the cluster file system, with the storages that have backups
 	Dir  string // for the node of a trial; short, as it is part of the names of sockets
 	Node func(dir string) (Node, error)
+
+	Pmxcfs string // the program
 }
 
 // Limits are what a trial may take.
@@ -93,17 +94,27 @@ func (t Trials) Try(ctx context.Context, archive string, kind layout.Kind, l Lim
 	if err := log.Keep(ScratchKey, scratch); err != nil {
 		return "", err
 	}
-	n, err := t.found(scratch, archive)
+	n, err := t.Node(t.Dir)
 	if err != nil {
 		return "", err
 	}
-	err = n.during(ctx, func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, l.Time)
-		defer cancel()
-		if sign, err = n.boot(ctx, archive, kind, l, log); err != nil {
-			return BootError{err}
+	for _, dir := range []string{t.Dir, n.Passage, scratch} {
+		if err := errors.Join(os.MkdirAll(dir, 0o711), os.Chmod(dir, 0o711)); err != nil {
+			return "", err
 		}
-		return nil
+	}
+	err = t.whileMounted(ctx, n, func() error {
+		if err := t.populate(n, scratch, archive); err != nil {
+			return err
+		}
+		return n.during(ctx, func(ctx context.Context) (err error) {
+			ctx, cancel := context.WithTimeout(ctx, l.Time)
+			defer cancel()
+			if sign, err = n.boot(ctx, archive, kind, l, log); err != nil {
+				return BootError{err}
+			}
+			return nil
+		})
 	})
 	return sign, err
 }
@@ -124,61 +135,6 @@ func (t Trials) Repair(ctx context.Context, scratch string) error {
 	}
 	defer unlock()
 	return t.clear(ctx, scratch)
-}
-
-// found makes the node's directories and files.
-func (t Trials) found(scratch, archive string) (n Node, err error) {
-	if n, err = t.Node(t.Dir); err != nil {
-		return n, err
-	}
-	dirs := []string{"power", ".status", "firewall", task.Dir(n.Name)}
-	for kind := range n.Guests {
-		dirs = append(dirs, filepath.Join("nodes", n.Name, kind.Dir()))
-	}
-	for _, dir := range dirs {
-		if err := treefile.MkdirAll(filepath.Join(n.Tree, dir), 0o755); err != nil {
-			return n, err
-		}
-	}
-	for _, dir := range []string{t.Dir, n.Passage, scratch} {
-		if err := errors.Join(os.MkdirAll(dir, 0o711), os.Chmod(dir, 0o711)); err != nil {
-			return n, err
-		}
-	}
-	text := fmt.Sprintf("dir: %s\n\tpath %s\n\tcontent images,rootdir\n", volumes, scratch)
-	if id, _, ok := strings.Cut(archive, ":"); ok && !filepath.IsAbs(archive) {
-		section, err := t.storage(id)
-		if err != nil {
-			return n, err
-		}
-		text += "\n" + section
-		if err := os.Symlink(filepath.Join(t.Tree, "priv"), filepath.Join(n.Tree, "priv")); err != nil { // has its keys and passwords
-			return n, err
-		}
-	}
-	return n, os.WriteFile(filepath.Join(n.Tree, "storage.cfg"), []byte(text), 0o600)
-}
-
-// storage is the section of one storage.
-func (t Trials) storage(id string) (string, error) {
-	text, err := treefile.ReadFile(filepath.Join(t.Tree, "storage.cfg"))
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return "", err
-	}
-	for _, s := range section.ParseDocument(string(text), "").Sections {
-		if s.ID == id {
-			var b strings.Builder
-			fmt.Fprintf(&b, "%s: %s\n", s.Type, s.ID)
-			for _, e := range s.Entries {
-				fmt.Fprintf(&b, "\t%s %s\n", e.Key, e.Value)
-			}
-			return b.String(), nil
-		}
-	}
-	if id == "local" {
-		return "", nil // it is built in, on the private node too
-	}
-	return "", fmt.Errorf("storage '%s' does not exist", id)
 }
 
 // during does something while the node's agents work.
@@ -227,12 +183,8 @@ func (n Node) boot(ctx context.Context, archive string, kind layout.Kind, l Limi
 func (t Trials) clear(ctx context.Context, scratch string) error {
 	if _, err := os.Stat(t.Dir); err == nil {
 		n, err := t.Node(t.Dir)
-		status := filepath.Join(n.Tree, ".status")
-		if err == nil { // what is there from now on was said by the agents that begin
-			err = errors.Join(os.RemoveAll(status), treefile.MkdirAll(status, 0o755))
-		}
-		if err == nil {
-			err = n.during(ctx, n.end)
+		if err == nil { // a new pmxcfs has no status, so any that it shows is from the new agents
+			err = t.whileMounted(ctx, n, func() error { return n.during(ctx, n.end) })
 		}
 		if err == nil {
 			err = os.RemoveAll(t.Dir)
@@ -262,18 +214,33 @@ func (n Node) end(ctx context.Context) error {
 		}
 	}
 	all, err := guestkit.All(n.Tree)
-	if errors.Is(err, os.ErrNotExist) {
-		return nil // it was not begun
-	}
 	for _, g := range all {
 		// Its agent finds a guest that it was starting when it died.
-		for files := (conf.Files{Tree: n.Tree, Node: n.Name, Kind: g.Kind}); files.Said(g.VMID).State == ""; {
+		for files := (conf.Files{Tree: n.Tree, Node: n.Name, Kind: g.Kind}); !hasReported(files.Said(g.VMID)); {
 			if err := wait.Sleep(ctx, endPoll); err != nil {
 				return err
 			}
 		}
 		if kind := n.Guests[g.Kind]; kind != nil {
 			err = errors.Join(err, kind.Driver().Stop(ctx, g.VMID, func(string, ...any) {}))
+		}
+	}
+	return errors.Join(err, n.killStrays())
+}
+
+// hasReported reports whether a status is from an agent. Until then, pmxcfs shows its own warnings with the state unknown.
+func hasReported(status reconcile.Document) bool {
+	return status.State != "" && status.State != reconcile.Unknown
+}
+
+// killStrays kills the guests that run without a file in the node's database, such as that of
+// a test which an earlier release has begun.
+func (n Node) killStrays() (err error) {
+	for _, runner := range n.Guests.Runners() {
+		vmids, failure := runner.Started()
+		err = errors.Join(err, failure)
+		for _, vmid := range vmids {
+			err = errors.Join(err, runner.Kill(vmid))
 		}
 	}
 	return err

@@ -1,6 +1,10 @@
 package trial
 
-import "testing"
+import (
+	"os"
+	"path/filepath"
+	"testing"
+)
 
 func TestTheBuiltInStorageNeedsNoFile(t *testing.T) {
 	trials := Trials{Tree: t.TempDir()}
@@ -9,5 +13,17 @@ func TestTheBuiltInStorageNeedsNoFile(t *testing.T) {
 	}
 	if _, err := trials.storage("nas"); err == nil {
 		t.Error("a storage that is not defined was accepted")
+	}
+}
+
+func TestAStorageIsCopiedWithoutWhatANewFileMayNotHave(t *testing.T) {
+	trials := Trials{Tree: t.TempDir()}
+	text := "dir: nas\n\tpath /mnt/nas\n\tpreallocation novel\n\tcontent backup,novelty\n\tshared 1\n"
+	if err := os.WriteFile(filepath.Join(trials.Tree, "storage.cfg"), []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	want := "dir: nas\n\tcontent backup\n\tpath /mnt/nas\n\tshared 1\n"
+	if got, err := trials.storage("nas"); got != want || err != nil {
+		t.Errorf("got %q and %v, want %q", got, err, want)
 	}
 }
