@@ -40,7 +40,7 @@ func TestTheListHasWhatTheCallerMayAudit(t *testing.T) {
 		"n3": {entry(problem.Active, ofGuest(problem.GuestCrashed, "n3", 102).Problem)},
 		"n5": {entry(problem.Waiting, problem.Problem{Condition: problem.HAUnprotected, Object: "quorum"})},
 	} {
-		err = errors.Join(err, reconcile.Publisher{Tree: tree, Node: node}.Publish(problem.EntriesReport(node, entries, nil), nil))
+		err = errors.Join(err, os.MkdirAll(filepath.Join(tree, ".status/nodes", node), 0o755), reconcile.Publisher{Tree: tree, Node: node}.Publish(problem.EntriesReport(node, entries, nil), nil))
 	}
 	if err != nil {
 		t.Fatal(err)

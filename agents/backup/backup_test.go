@@ -25,6 +25,7 @@ import (
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
 	"etcpve/fixtures/await"
+	"etcpve/fixtures/guestlist"
 	"etcpve/plugins/storage/dir"
 )
 
@@ -117,6 +118,9 @@ func (s *scene) put(name, text string) {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
 	s.must(draft.Save(s.at(name), []byte(text), 0o755))
+	if strings.HasPrefix(name, "tree/nodes/") {
+		guestlist.Write(s.T, s.at("tree"))
+	}
 }
 
 // read returns the content of all files that match a pattern.

@@ -187,7 +187,7 @@ func (a *Agent) monitorAddresses(n cephcluster.Node) ([]netip.Addr, error) {
 		return nil, err
 	}
 	own = slices.DeleteFunc(own, func(ip netip.Addr) bool { return !ip.IsGlobalUnicast() })
-	members, err := view.Dir(a.Tree).MembersIfMounted()
+	members, err := view.Dir(a.Tree).Members()
 	if err != nil {
 		return nil, err
 	}

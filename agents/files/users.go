@@ -73,7 +73,7 @@ const (
 // Run judges until ctx ends.
 func (j *Authorizer) Run(ctx context.Context) error {
 	for {
-		// Where there is no such file, the tree is a plain directory.
+		// The file is missing while pmxcfs restarts.
 		if err := j.serve(ctx); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			j.Log.Warn("non-root users of this node cannot access files for the moment", "err", err)
 		}

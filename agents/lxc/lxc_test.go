@@ -21,6 +21,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/layout/draft"
 	"etcpve/fixtures/await"
+	"etcpve/fixtures/mounted"
 	"etcpve/fixtures/programs"
 	"etcpve/fixtures/vmids"
 	"etcpve/plugins/storage/dir"
@@ -87,11 +88,8 @@ func newNode(t testing.TB) *node {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := &node{TB: t, tree: t.TempDir(), run: t.TempDir(), images: t.TempDir(), log: &lines{}, program: program}
+	n := &node{TB: t, tree: mounted.Node(t, "n1"), run: t.TempDir(), images: t.TempDir(), log: &lines{}, program: program}
 	n.vmid = vmids.Reserve(t)
-	for _, dir := range []string{"nodes/n1/lxc", "power", ".status"} {
-		n.must(os.MkdirAll(filepath.Join(n.tree, dir), 0o755))
-	}
 	for _, dir := range []string{filepath.Dir(n.images), n.images} {
 		n.must(os.Chmod(dir, 0o755)) // a container's root looks up its own files
 	}

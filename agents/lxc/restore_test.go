@@ -57,7 +57,6 @@ func newBackupNode(t testing.TB) *backupNode {
 	n.sh(`truncate -s 2G "$1"; mkfs.xfs -q "$1"; mount -o loop "$1" "$2"; mkdir -m 755 "$2/scratch"`, filepath.Join(t.TempDir(), "xfs"), n.images)
 	t.Cleanup(func() { _ = exec.Command("umount", "--lazy", n.images).Run() })
 	n.write("storage.cfg", fmt.Sprintf("dir: local\n\tpath %s\n\tcontent images,rootdir\n\ndatastore: depot\n\tpath %s\n\tcontent backup\n", n.images, dir))
-	n.must(os.Mkdir(filepath.Join(n.tree, "firewall"), 0o755))
 	n.at = tasks.Node{Files: conf.Files{Tree: n.tree, Node: "n1", Kind: layout.LXC, Locks: filepath.Join(n.run, "lock")}, RunDir: filepath.Join(n.run, "run"), Catalog: n.new().Storages}
 	n.at.Catalog.Plugins["datastore"] = depot.New(n.tree)
 	n.must(local.Create(dir))

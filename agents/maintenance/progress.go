@@ -30,7 +30,7 @@ type nodeStatus struct {
 
 func (o Options) statusOf(d Desired, node string) (s nodeStatus) {
 	document := reconcile.Read(o.Tree, "nodes/"+node+"/"+maintenance.File)
-	m, err := view.Dir(o.Tree).MembersIfMounted()
+	m, err := view.Dir(o.Tree).Members()
 	switch {
 	case err != nil:
 		return nodeStatus{string(reconcile.Unknown), []string{err.Error()}}

@@ -27,6 +27,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/layout/draft"
 	"etcpve/fixtures/await"
+	"etcpve/fixtures/mounted"
 	"etcpve/plugins/storage/dir"
 )
 
@@ -70,10 +71,7 @@ func newNode(t testing.TB) *node {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := &node{TB: t, tree: t.TempDir(), run: run, images: t.TempDir(), ports: &recorder{}}
-	for _, dir := range []string{"nodes/n1/qemu-server", "power", ".status"} {
-		n.must(os.MkdirAll(filepath.Join(n.tree, dir), 0o755))
-	}
+	n := &node{TB: t, tree: mounted.Node(t, "n1"), run: run, images: t.TempDir(), ports: &recorder{}}
 	n.write("storage.cfg", "dir: local\n\tpath "+n.images+"\n\tcontent images,iso\n")
 	t.Cleanup(n.end)
 	return n
@@ -433,6 +431,8 @@ func TestCrashIsSeenAndNotRestarted(t *testing.T) {
 	if reason := n.status("reason"); !strings.Contains(reason, fmt.Sprint(r.Process.PID)) {
 		t.Errorf("reason %q", reason)
 	}
+	// The agent recognizes the same request by its time, which the mount keeps in whole seconds.
+	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
 	n.power(power.Running)
 	n.awaitStatus("guest", "running")
 }

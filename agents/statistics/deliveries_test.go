@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/sample"
 	"etcpve/agents/storage"
+	"etcpve/fixtures/guestlist"
 )
 
 // pusher returns a function that sends a container and a storage to an InfluxDB, and returns the status of status.cfg.
@@ -24,6 +25,7 @@ func pusher(t *testing.T, server http.HandlerFunc) func() reconcile.Document {
 	tree, now := t.TempDir(), time.Now()
 	write(t, filepath.Join(tree, ".status/.keep"), "")
 	write(t, filepath.Join(tree, "nodes/n1/lxc/100.conf"), "\n")
+	guestlist.Write(t, tree)
 	write(t, filepath.Join(tree, ServersFile), fmt.Sprintf("influxdb: db\n\tserver 127.0.0.1\n\tport %d\n\tinfluxdbproto http\n\ttimeout 60\n", web.Listener.Addr().(*net.TCPAddr).Port))
 	a := New(Options{Tree: tree, Node: "n1", Machine: emptyMachine, Log: slog.New(slog.DiscardHandler)})
 	a.storagePoints["local"] = storagePoint("n1", &storage.Config{ID: "local", Type: "dir"}, storage.Status{}, true, now)

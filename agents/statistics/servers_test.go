@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/sample"
+	"etcpve/fixtures/guestlist"
 )
 
 // emptyMachine adds no measurements to those of a sample.
@@ -44,6 +45,7 @@ func TestServersGetWhatIsMeasured(t *testing.T) {
 	write(t, filepath.Join(tree, TokenFile("one")), "secret\n")
 	write(t, filepath.Join(tree, "nodes/n1/qemu-server/100.conf"), "\n")
 	write(t, filepath.Join(tree, "nodes/n2/qemu-server/101.conf"), "\n")
+	guestlist.Write(t, tree)
 	at := time.Unix(1700000000, 0)
 	lines := sample.Node{Name: "n1", Time: at, Uptime: sample.Count(5), CPU: sample.Share(0.5)}.Line()
 	for _, vmid := range []uint32{100, 101} {
@@ -86,6 +88,7 @@ func TestInfluxDBGetsSmallPortions(t *testing.T) {
 	defer udp.Close()
 	tree := t.TempDir()
 	write(t, filepath.Join(tree, "nodes/n1/config"), "")
+	guestlist.Write(t, tree)
 	write(t, filepath.Join(tree, ServersFile), fmt.Sprintf("influxdb: one\n\tserver 127.0.0.1\n\tport %d\n\ninfluxdb: two\n\tserver 127.0.0.1\n\tport %d\n\tinfluxdbproto http\n\tmax-body-size 70\n",
 		udp.LocalAddr().(*net.UDPAddr).Port, web.Listener.Addr().(*net.TCPAddr).Port))
 	a := New(Options{Tree: tree, Node: "n1", Machine: emptyMachine, Log: slog.New(slog.DiscardHandler)})

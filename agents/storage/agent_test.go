@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/storage/storagetest"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/draft"
+	"etcpve/fixtures/mounted"
 )
 
 // dead is a type of storage whose server does not answer.
@@ -24,14 +25,9 @@ func (*dead) Activate(context.Context, *storage.Config) error { return storage.E
 
 func newCatalog(t *testing.T, cfg string) (storage.Catalog, *storagetest.Memory) {
 	t.Helper()
-	c := storage.Catalog{Tree: t.TempDir(), Node: "n1", Locks: t.TempDir()}
+	c := storage.Catalog{Tree: mounted.Node(t, "n1"), Node: "n1", Locks: t.TempDir()}
 	m := &storagetest.Memory{}
 	c.Plugins = map[string]storage.Plugin{"lvmthin": m, "nfs": &dead{}}
-	for _, dir := range []string{".status", "nodes/n1/lxc", "priv/lock"} {
-		if err := os.MkdirAll(filepath.Join(c.Tree, dir), 0o755); err != nil {
-			t.Fatal(err)
-		}
-	}
 	define(t, c, cfg)
 	return c, m
 }

@@ -14,6 +14,7 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
+	"etcpve/fixtures/guestlist"
 	"etcpve/plugins"
 )
 
@@ -27,6 +28,7 @@ func newCluster(t *testing.T, files map[string]string) storage.Catalog {
 			t.Fatal(err)
 		}
 	}
+	write(tree+"/.members", `{"nodename":"n1"}`)
 	write(tree+"/storage.cfg", "dir: one\n\tpath $D\n\tshared 1\n\ndir: two\n\tpath $D/link\n\tshared 1\n\ndir: own\n\tpath $D/own\n")
 	for _, file := range []string{"images/100/vm-100-disk-0.raw", "images/100/subvol-100-disk-1.subvol/etc/x", "own/images/100/vm-100-disk-0.raw", "plain.img", "images/101/x"} {
 		write(filepath.Join(data, file), "x")
@@ -36,6 +38,9 @@ func newCluster(t *testing.T, files map[string]string) storage.Catalog {
 	}
 	for path, text := range files {
 		write(filepath.Join(tree, path), text)
+	}
+	if files[".vmlist"] == "" {
+		guestlist.Write(t, tree)
 	}
 	return storage.Catalog{Tree: tree, Node: "n1", Plugins: plugins.Storage(host.System{}, tree)}
 }
@@ -270,6 +275,7 @@ func TestUsersFollowEdits(t *testing.T) {
 			{"the guest is deleted", func() error { return os.Remove(other) }, false},
 		} {
 			must(step.change())
+			guestlist.Write(t, c.Tree)
 			time.Sleep(2 * time.Second) // other guests' files are trusted for a second
 			users, err := c.Users(t.Context(), disk)
 			must(err)

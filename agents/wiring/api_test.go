@@ -68,10 +68,9 @@ func (a *api) plans() {
 // TestLifeOfAVMThroughTheAPI: real agents, a real guest, and nobody but the API.
 func TestLifeOfAVMThroughTheAPI(t *testing.T) {
 	system.Test(t)
-	tree := resttest.NewTree(t)
 	n := newNode(t)
-	n.tree = tree.Dir
-	n.plain()
+	n.mounted()
+	tree := resttest.In(t, n.tree)
 	n.write("storage.cfg", fmt.Sprintf("dir: local\n\tpath %s/images\n\tcontent images\n", n.dir))
 	n.begin()
 	ticket, err := tree.Who.Ticket("root@pam")

@@ -53,7 +53,7 @@ func (n *node) edits() map[string]edit {
 		return all
 	}
 	return map[string]edit{
-		"access":      {files: map[string][]byte{"authkey.pub": nil}},
+		"access":      {files: map[string][]byte{"priv/authkey.key": nil}},
 		"ceph":        {files: files("ceph/cluster.cfg", "cluster: ceph\n")},
 		"certificate": {files: files("nodes/n1/config", "acme: domains=n1.example.test\n", "nodes/n1/pveproxy-ssl.pem", n.expiredCertificate())},
 		"firewall":    {files: files("firewall/cluster.fw", "[OPTIONS]\nenable: 1\n")},
@@ -106,12 +106,12 @@ func TestEveryAgentKeepsTheContract(t *testing.T) {
 	n.tree = filepath.Join(n.dir, "pve")
 	t.Cleanup(n.end)
 	programs.Install(t, n.dir, "pveagent")
-	n.plain()
-	for _, dir := range []string{"priv/lock", "ceph", "firewall", "ha", "sdn", "nodes/n1/lxc", filepath.Dir(oldEntry)} {
+	n.mounted()
+	for _, dir := range []string{"ceph", filepath.Dir(oldEntry)} {
 		n.must(os.MkdirAll(filepath.Join(n.tree, dir), 0o755))
 	}
 	for path, text := range map[string]string{
-		".members": `{"nodename":"n1"}`, "storage.cfg": n.localStorage(), "nodes/n1/qemu-server/110.conf": "memory: 32\n", "nodes/n1/qemu-server/111.conf": "memory: 32\n",
+		"storage.cfg": n.localStorage(), "nodes/n1/qemu-server/110.conf": "memory: 32\n", "nodes/n1/qemu-server/111.conf": "memory: 32\n",
 		oldEntry + ".info": oldEntryInfo, oldEntry + ".conf": "memory: 32\n",
 		"sdn/zones.cfg": "simple: saved\n\tipam pve\n", "sdn/vnets.cfg": "vnet: saved\n\tzone saved\n",
 		"notifications.cfg": "matcher: default-matcher\n\tdisable 1\n", // the renewal of the certificate fails
@@ -203,8 +203,7 @@ func (n *node) planAndSave(name string, e edit, log *output) (keys []string) {
 		if full := filepath.Join(n.tree, path); e.files[path] == nil {
 			n.must(os.Remove(full))
 		} else {
-			n.must(os.WriteFile(n.dir+"/next", e.files[path], 0o640))
-			n.must(os.Rename(n.dir+"/next", full))
+			n.write(path, string(e.files[path]))
 		}
 	}
 	if e.effect[0] != "" {

@@ -19,7 +19,6 @@ import (
 	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
 	"etcpve/fixtures/await"
 	mountedtree "etcpve/fixtures/mounted"
 	"etcpve/fixtures/programs"
@@ -36,7 +35,7 @@ type node struct {
 	pmxcfs                *mountedtree.Daemon
 }
 
-// newNode prepares a node on a plain directory.
+// newNode prepares a node whose tree is not mounted yet.
 func newNode(t *testing.T) *node {
 	t.Helper()
 	system.Test(t)
@@ -58,14 +57,6 @@ func newNode(t *testing.T) *node {
 	n.must(exec.Command("../../contrib/guest/make-initrd", n.guest).Run())
 	programs.Install(t, n.dir, "pveagent")
 	return n
-}
-
-// plain makes the tree a directory without a file system of its own.
-func (n *node) plain() {
-	n.Helper()
-	for _, dir := range []string{"nodes/n1/qemu-server", "nodes/n1/tasks", "power", ".status"} {
-		n.must(os.MkdirAll(filepath.Join(n.tree, dir), 0o755))
-	}
 }
 
 // mounted mounts the real file system.
@@ -180,11 +171,7 @@ func (n *node) example() string {
 
 func (n *node) write(path, text string) {
 	n.Helper()
-	save := draft.Save
-	if n.pmxcfs != nil { // on pmxcfs, a write in place is atomic
-		save = os.WriteFile
-	}
-	n.must(save(filepath.Join(n.tree, path), []byte(text), 0o640))
+	n.must(os.WriteFile(filepath.Join(n.tree, path), []byte(text), 0o640))
 }
 
 const example = "nodes/n1/qemu-server/100.conf"
@@ -264,21 +251,14 @@ func (n *node) boot() {
 
 func TestGuestLivesByItsFiles(t *testing.T) {
 	system.Test(t)
-	for _, where := range []struct {
-		name string
-		make func(*node)
-	}{{"directory", (*node).plain}, {"pmxcfs", (*node).mounted}} {
-		t.Run(where.name, func(t *testing.T) {
-			n := newNode(t)
-			where.make(n)
-			n.begin()
-			n.boot()
-			n.changes()
-			n.agentDies()
-			n.switchesOff()
-			n.crashes()
-		})
-	}
+	n := newNode(t)
+	n.mounted()
+	n.begin()
+	n.boot()
+	n.changes()
+	n.agentDies()
+	n.switchesOff()
+	n.crashes()
 }
 
 // changes edits the file of the running guest; QEMU has to agree.
@@ -361,7 +341,7 @@ func (n *node) crashes() {
 func TestGuestsStopWithTheAgentsIfAsked(t *testing.T) {
 	system.Test(t)
 	n := newNode(t)
-	n.plain()
+	n.mounted()
 	n.begin("--guests", "stop")
 	n.boot()
 	p := n.process()
@@ -378,7 +358,7 @@ func TestGuestsStopWithTheAgentsIfAsked(t *testing.T) {
 func TestDryRunChangesNothing(t *testing.T) {
 	system.Test(t)
 	n := newNode(t)
-	n.plain()
+	n.mounted()
 	n.write(example, n.example())
 	n.write("power/100", "running\n")
 	out, err := exec.Command(n.dir+"/pveagent", "qemu", "--pve", n.tree, "--node", "n1", "--run", n.run, "--dry-run").Output()

@@ -112,7 +112,7 @@ func (a Accounts) DeleteUser(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	// Who gets the name later is somebody else, in a tree that is no mount too.
+	// Who gets the name later is somebody else.
 	if err := a.removeFactor(ctx, name, ""); err != nil {
 		return err
 	}

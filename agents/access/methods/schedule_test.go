@@ -14,15 +14,13 @@ func TestOneNodeBringsUsersForAll(t *testing.T) {
 		members, node string
 		does          bool
 	}{
-		{"", "n2", true},
+		{`{"nodename":"n2"}`, "n2", true},
 		{`{"nodename":"n2","nodelist":{"n1":{"online":1},"n2":{"online":1}}}`, "n2", false},
 		{`{"nodename":"n1","nodelist":{"n1":{"online":1},"n2":{"online":1}}}`, "n1", true},
 		{`{"nodename":"n2","nodelist":{"n1":{"online":0},"n2":{"online":1}}}`, "n2", true},
 	} {
-		if c.members != "" {
-			if err := os.WriteFile(filepath.Join(tree, ".members"), []byte(c.members), 0o600); err != nil {
-				t.Fatal(err)
-			}
+		if err := os.WriteFile(filepath.Join(tree, ".members"), []byte(c.members), 0o600); err != nil {
+			t.Fatal(err)
 		}
 		r, err := Jobs(tree, c.node).Request(jobs.Job{Type: "realm-sync", ID: "x", Values: map[string][]string{"realm": {"ldap"}, "scope": {"users"}}})
 		if err != nil || (r != nil) != c.does || r != nil && (r.ID != "ldap" || r.Params["scope"] != "users") {

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/reading"
 	"etcpve/agents/kit/sample"
@@ -54,9 +53,7 @@ func (r *Reader) Look(tree string) (i Inventory, err error) {
 		i.Nodes = []string{i.members.Self}
 	}
 	var e1, e2, e3 error
-	if i.Guests, e1 = r.guests.Read(filepath.Join(tree, ".vmlist"), vmlist.Parse); errors.Is(e1, fs.ErrNotExist) {
-		i.Guests, e1 = guestkit.All(tree) // a plain directory
-	}
+	i.Guests, e1 = r.guests.Read(filepath.Join(tree, ".vmlist"), vmlist.Parse)
 	i.Storages, _, e2 = storage.ReadConfigs(tree)
 	i.samples, e3 = r.samples.Read(filepath.Join(tree, sample.File), func(text []byte) (sample.Samples, error) { return sample.Parse(string(text)), nil })
 	if errors.Is(e3, fs.ErrNotExist) {

@@ -19,7 +19,7 @@ import (
 	"etcpve/fixtures/await"
 )
 
-// A lab is a tree with a running agent.
+// A lab is a tree with a running agent. It is no mount, which would refuse the invalid files of the tests.
 type lab struct {
 	*testing.T
 	tree  string
@@ -29,7 +29,7 @@ type lab struct {
 
 func newLab(t *testing.T) *lab {
 	l := &lab{T: t, tree: t.TempDir()}
-	for _, dir := range []string{"firewall", "nodes/n1/qemu-server", "nodes/n1/lxc", ".status"} {
+	for _, dir := range []string{"firewall", "nodes/n1/qemu-server", "nodes/n1/lxc", ".status/firewall", ".status/sdn/firewall", ".status/nodes/n1/qemu-server", ".status/nodes/n1/lxc"} {
 		if err := os.MkdirAll(filepath.Join(l.tree, dir), 0o755); err != nil {
 			t.Fatal(err)
 		}

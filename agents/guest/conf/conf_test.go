@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/kit/guests/inventory"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
+	"etcpve/fixtures/guestlist"
 )
 
 // newFiles is a node with one VM.
@@ -21,6 +22,7 @@ func newFiles(t *testing.T, content string) Files {
 	f := Files{Tree: t.TempDir(), Node: "n1", Kind: layout.QEMU, Patience: Impatient}
 	must(t, os.MkdirAll(filepath.Join(f.Tree, "nodes/n1/qemu-server"), 0o755))
 	f.write(t, f.Path(100), content)
+	guestlist.Write(t, f.Tree)
 	return f
 }
 

@@ -35,7 +35,7 @@ func (f Files) MoveWithoutVolumes(ctx context.Context, vmid uint32, to string, i
 		return err
 	}
 	from := cmp.Or(held.Node, g.Node)
-	members, err := view.Dir(f.Tree).MembersIfMounted()
+	members, err := view.Dir(f.Tree).Members()
 	if err != nil {
 		return err
 	}

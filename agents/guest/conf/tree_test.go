@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"etcpve/cfs/layout"
+	"etcpve/fixtures/guestlist"
 )
 
 func must(t *testing.T, err error) {
@@ -26,6 +27,7 @@ func newTree(t *testing.T) Files {
 	}
 	f.write(t, "nodes/n1/qemu-server/100.conf", "scsi0: a")
 	f.write(t, "nodes/n2/lxc/101.conf", "rootfs: b")
+	guestlist.Write(t, f.Tree)
 	return f
 }
 
@@ -40,7 +42,7 @@ func TestConfigurationsAreOfOneMoment(t *testing.T) {
 	if got, err := f.Configurations(t.Context()); err != nil || !slices.Equal(got, want) {
 		t.Errorf("%q, %v", got, err)
 	}
-	// The file system's own list counts where it has one.
+	// The file system's own list counts, not the directories.
 	f.write(t, ".vmlist", `{"version": 3, "ids": {"100": {"node": "n2", "type": "qemu", "version": 1}, "101": {"node": "n2", "type": "lxc", "version": 2}}}`)
 	want[0] = "nodes/n2/qemu-server/100.conf"
 	slices.Sort(want)

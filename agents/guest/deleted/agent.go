@@ -80,7 +80,7 @@ func (a *Agent) Desired(v *view.View, key string) (d Desired, err error) {
 	if err != nil {
 		return d, err
 	}
-	m, err := v.MembersIfMounted()
+	m, err := v.Members()
 	if err != nil {
 		return d, err
 	}
@@ -126,7 +126,7 @@ func (a *Agent) Observe(ctx context.Context, key string, _ Desired) (o Observed,
 	if key != usageKey {
 		return o, nil
 	}
-	m, err := view.Dir(a.Tree).MembersIfMounted()
+	m, err := view.Dir(a.Tree).Members()
 	if err == nil && a.answersFor(view.Dir(a.Tree), "", m) {
 		o.Usage, err = Measure(trash.Dir(ctx, a.Tree))
 	}

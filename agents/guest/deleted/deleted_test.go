@@ -17,6 +17,7 @@ import (
 	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
+	"etcpve/fixtures/guestlist"
 	"etcpve/plugins/storage/dir"
 )
 
@@ -36,6 +37,14 @@ func put(t *testing.T, tree, name, text string) {
 	}
 }
 
+// newTree returns a directory like the tree of the single node n1, without guests.
+func newTree(t *testing.T) string {
+	t.Helper()
+	tree := t.TempDir()
+	guestlist.WriteSingleNode(t, tree)
+	return tree
+}
+
 // planned returns the verbs of the agent's plan, each with its VMID.
 func planned(t *testing.T, tree, key string) string {
 	t.Helper()
@@ -53,7 +62,7 @@ func planned(t *testing.T, tree, key string) string {
 }
 
 func TestOnlyWhatWasDestroyedExpires(t *testing.T) {
-	tree := t.TempDir()
+	tree := newTree(t)
 	add(t, tree, 100, 8, trash.Entry{Reason: trash.Removed}, "")
 	add(t, tree, 101, 6, trash.Entry{Reason: trash.Destroyed}, "")
 	add(t, tree, 102, 8, trash.Entry{Reason: trash.Destroyed}, "")
@@ -69,7 +78,7 @@ func TestOnlyWhatWasDestroyedExpires(t *testing.T) {
 }
 
 func TestALargeTrashWarnsAndThenShrinks(t *testing.T) {
-	tree := t.TempDir()
+	tree := newTree(t)
 	for i, want := range []string{"", "", "warn 0", "warn 0", "warn 0, shrink 100"} {
 		add(t, tree, uint32(100+i), 10-i, trash.Entry{Reason: trash.Removed}, strings.Repeat("#", 900<<10))
 		if got := planned(t, tree, usageKey); got != want {
@@ -91,7 +100,7 @@ func (p onPaths) Check(_ method.Caller, path string, _ ...string) error {
 func (p onPaths) CheckAny(c method.Caller, path string, _ ...string) error { return p.Check(c, path) }
 
 func TestRightsOnAVMIDDoNotReachItsEarlierGuest(t *testing.T) {
-	tree := t.TempDir()
+	tree := newTree(t)
 	const volume = "sh:100/vm-100-disk-0.raw"
 	put(t, tree, "storage.cfg", "dir: sh\n\tpath "+t.TempDir()+"\n\tcontent images\n")
 	put(t, tree, "user.cfg", "user:ann@pve:1:0::::::\ngroup:guests:ann@pve::\n")
@@ -121,7 +130,7 @@ func TestRightsOnAVMIDDoNotReachItsEarlierGuest(t *testing.T) {
 
 func TestSharedVolumesOfAFormerMemberAreKept(t *testing.T) {
 	for nodes, wantKept := range map[string]bool{`"n1": {}, "n3": {}`: false, `"n3": {}`: true} {
-		tree, shared := t.TempDir(), t.TempDir()
+		tree, shared := newTree(t), t.TempDir()
 		disk := filepath.Join(shared, "images/100/vm-100-disk-0.raw")
 		if err := errors.Join(os.MkdirAll(filepath.Dir(disk), 0o755), os.WriteFile(disk, make([]byte, 512), 0o600)); err != nil {
 			t.Fatal(err)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 
 	"etcpve/agents/guest/conf"
@@ -85,13 +84,13 @@ func (x emptying) run(ctx context.Context) error {
 
 // isOfFormerMember reports whether the entry is of a node that is not in this cluster. After a
 // separation, each side has files of the other side's guests, which go on using shared storage.
-func (x emptying) isOfFormerMember() bool {
+func (x emptying) isOfFormerMember() (bool, error) {
 	m, err := x.bin.View.Members()
-	if errors.Is(err, fs.ErrNotExist) { // a plain directory
-		return false
+	if err != nil {
+		return false, err
 	}
 	_, isMember := m.Nodes[x.entry.Node]
-	return !isMember && x.entry.Node != x.storages.Node
+	return !isMember && x.entry.Node != x.storages.Node, nil
 }
 
 // free deletes a volume, unless a guest has it again, another entry lists it too, or another cluster may use it.
@@ -100,7 +99,11 @@ func (x emptying) free(ctx context.Context, volume string) error {
 	if err != nil {
 		return err
 	}
-	if !at.Config.Shared() && x.isOfFormerMember() {
+	isOfFormerMember, err := x.isOfFormerMember()
+	if err != nil {
+		return err
+	}
+	if !at.Config.Shared() && isOfFormerMember {
 		x.log.Warnf("leaving volume '%s' on node %s, which is not in this cluster", volume, x.entry.Node)
 		return nil
 	}
@@ -110,7 +113,7 @@ func (x emptying) free(ctx context.Context, volume string) error {
 	if _, err = x.storages.LookUp(ctx, volume); errors.Is(err, storage.ErrNoVolume) {
 		return nil
 	}
-	if x.isOfFormerMember() {
+	if isOfFormerMember {
 		x.log.Warnf("keeping volume '%s': node %s is not in this cluster and may still use it; if it does not, delete the volume with 'pvesm free'", volume, x.entry.Node)
 		return nil
 	}

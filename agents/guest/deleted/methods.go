@@ -147,7 +147,7 @@ func (d Domain) empty(ctx context.Context, c *method.Call) (any, error) {
 		return nil, err
 	}
 	asking := task.Asking{Tree: d.Storages.Tree, Node: d.Storages.Node, Line: c.Line, LogDir: d.Logs}
-	m, err := bin.View.MembersIfMounted()
+	m, err := bin.View.Members()
 	if err != nil {
 		return nil, err
 	}

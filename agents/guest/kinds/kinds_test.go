@@ -20,6 +20,7 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
 	"etcpve/cfs/layout"
+	"etcpve/fixtures/guestlist"
 )
 
 // A toy is a kind of guest that runs nothing: it has what every kind has to bring, and no
@@ -76,12 +77,16 @@ func TestASecondKindBringsOnlyItsOwn(t *testing.T) {
 		"nodes/n1/lxc/101.conf":         "onboot: 1\nstartup: order=2\n",
 		"nodes/n1/qemu-server/102.conf": "onboot: 1\nstartup: order=3\n",
 		"power/none":                    "", "nodes/n1/tasks/none": "",
+		".status/nodes/n1/qemu-server/100.conf": "guest: running\n", // the boot waits for each
+		".status/nodes/n1/lxc/101.conf":         "guest: running\n",
+		".status/nodes/n1/qemu-server/102.conf": "guest: running\n",
 	} {
 		path = filepath.Join(tree, path)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o640)); err != nil {
 			t.Fatal(err)
 		}
 	}
+	guestlist.Write(t, tree)
 	var said []string
 	table := Table{}
 	for _, kind := range []layout.Kind{layout.QEMU, layout.LXC} {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/task"
+	"etcpve/fixtures/guestlist"
 )
 
 func TestTheAnswerWaitsForTheFileOfTheNewGuest(t *testing.T) {
@@ -31,6 +32,7 @@ func TestTheAnswerWaitsForTheFileOfTheNewGuest(t *testing.T) {
 				if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
 					t.Error(err)
 				}
+				guestlist.Write(t, tree)
 			}
 			put(taskFile, "type: qmcreate\n")
 			time.AfterFunc(time.Second-reservationPoll/2, func() { put(c.path, c.text) })

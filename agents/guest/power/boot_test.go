@@ -89,6 +89,7 @@ func TestADamagedBootIDStopsNoGuest(t *testing.T) {
 func fakeAgent(t *testing.T, b *Boot, takes map[uint32]time.Duration, failing uint32) (written func() map[uint32]int) {
 	var mu sync.Mutex
 	seconds := map[uint32]int{}
+	must(t, os.RemoveAll(filepath.Join(b.Tree, ".status")))
 	must(t, os.MkdirAll(filepath.Join(b.Tree, ".status/nodes/n1/qemu-server"), 0o755))
 	for vmid, duration := range takes {
 		go func() {

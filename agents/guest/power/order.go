@@ -2,13 +2,11 @@ package power
 
 import (
 	"context"
-	"path/filepath"
 	"time"
 
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
 )
 
 // startPoll is how often the boot reads the status of a guest that it waits for.
@@ -22,9 +20,6 @@ type pendingStart struct {
 
 // awaitStarts returns when each guest has started, has failed to, or has used up its start timeout.
 func (b *Boot) awaitStarts(ctx context.Context, starts []pendingStart) error {
-	if _, err := treefile.Stat(filepath.Join(b.Tree, ".status")); err != nil { // agents report nothing in a plain directory
-		return ctx.Err()
-	}
 	for _, s := range starts {
 		g := layout.Guest{VMID: s.Config.VMID, Node: b.Node, Kind: s.Config.Kind}
 		for deadline := s.since.Add(StartTimeoutOf(b.Tree, g)); !b.isStartOver(g, s.since); {

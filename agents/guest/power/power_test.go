@@ -20,15 +20,16 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// newBoot is a node that was just booted, with guests by VMID.
+// newBoot is a node that was just booted, with guests by VMID. They count as started at once.
 func newBoot(t *testing.T, guests map[string]string) *Boot {
 	t.Helper()
 	tree := t.TempDir()
-	for _, dir := range []string{"nodes/n1/qemu-server", layout.PowerDir, "ha"} {
+	for _, dir := range []string{"nodes/n1/qemu-server", layout.PowerDir, "ha", ".status/nodes/n1/qemu-server"} {
 		must(t, os.MkdirAll(filepath.Join(tree, dir), 0o755))
 	}
 	for id, text := range guests {
 		must(t, os.WriteFile(filepath.Join(tree, "nodes/n1/qemu-server", id+".conf"), []byte(text), 0o640))
+		must(t, os.WriteFile(filepath.Join(tree, ".status/nodes/n1/qemu-server", id+".conf"), []byte("guest: running\n"), 0o640))
 	}
 	return &Boot{
 		Tree: tree, Node: "n1", Kind: layout.QEMU, Kinds: []layout.Kind{layout.QEMU, layout.LXC}, File: filepath.Join(t.TempDir(), "boot-id"), ID: "now", Began: time.Now(), Log: slog.New(slog.DiscardHandler),

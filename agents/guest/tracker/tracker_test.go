@@ -14,6 +14,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
+	"etcpve/fixtures/guestlist"
 	"etcpve/plugins"
 )
 
@@ -149,6 +150,7 @@ func TestAMACAddressThatReturnsGetsAWarning(t *testing.T) {
 // newTracker has the storages "one" and "two", which are the same directory.
 func newTracker(t *testing.T) Tracker {
 	tree, data := t.TempDir(), t.TempDir()
+	guestlist.WriteSingleNode(t, tree)
 	write(t, tree+"/storage.cfg", "dir: one\n\tpath "+data+"\n\ndir: two\n\tpath "+data+"\n")
 	for _, name := range []string{"vm-100-disk-0.raw", "vm-100-disk-1.raw"} {
 		write(t, data+"/images/100/"+name, strings.Repeat("\x00", 1<<20))
@@ -166,5 +168,8 @@ func write(t *testing.T, path, text string) {
 	}
 	if err := draft.Save(path, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
+	}
+	if tree, _, isOfNode := strings.Cut(path, "/nodes/"); isOfNode {
+		guestlist.Write(t, tree)
 	}
 }

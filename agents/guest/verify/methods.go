@@ -8,7 +8,6 @@ import (
 
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
 )
 
 // Methods returns the methods that check the cluster and this node. askOther calls the latter on another node.
@@ -27,7 +26,7 @@ func (n Node) checkCluster(ctx context.Context, askOther AskFunc) ([]method.Reco
 	v := view.Dir(n.Catalog.Tree)
 	members, e1 := v.Members()
 	guests, e2 := v.Guests()
-	if err := errors.Join(draft.IgnoreMissing(e1), e2); err != nil { // a plain directory has no members
+	if err := errors.Join(e1, e2); err != nil {
 		return nil, err
 	}
 	nodes := append(slices.Collect(maps.Keys(members.Nodes)), n.Catalog.Node)

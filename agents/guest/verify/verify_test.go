@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
 	"etcpve/cfs/layout"
+	"etcpve/fixtures/guestlist"
 	"etcpve/plugins"
 )
 
@@ -82,7 +83,9 @@ func TestFindings(t *testing.T) {
 				return string(out)
 			}
 			const listFiles = "\nfind . -type f -printf '%p %T@\n'"
-			before := shell(healthy + tc.damage + listFiles)
+			shell(healthy + tc.damage)
+			guestlist.WriteSingleNode(t, tree)
+			before := shell(listFiles)
 			n := Node{Runners: map[layout.Kind]kinds.Runner{layout.QEMU: processes{vmids: tc.running}},
 				Catalog: storage.Catalog{Tree: tree, Node: "n1", Locks: t.TempDir(), Run: host.System{}, Plugins: plugins.Storage(host.System{}, tree)}}
 			report, err := n.Check(t.Context())

@@ -12,7 +12,7 @@ const Unknown = "unknown"
 
 // Reachability reports whether this is another node of a cluster, and if so whether it is online.
 func (n Node) Reachability() (peer, online bool) {
-	m, _ := tunnel.ReadMembers(n.Tree) // a plain directory is no cluster
+	m, _ := tunnel.ReadMembers(n.Tree) // unreadable while pmxcfs restarts, and so is the status
 	return m.Cluster && n.Name != m.Self, m.Nodes[n.Name].Online
 }
 

@@ -32,7 +32,7 @@ const (
 	Commands  = hacheck.CommandsFile
 )
 
-// A Tree is a mounted cluster file system, or any directory laid out like it.
+// A Tree is a mounted cluster file system, or a transaction of it.
 type Tree struct {
 	Root string
 	View *view.View // if set, files are read from it and not from Root

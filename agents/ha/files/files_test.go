@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/ha"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout"
+	"etcpve/fixtures/guestlist"
 )
 
 func treeOf(t *testing.T, content map[string]string) Tree {
@@ -23,6 +24,9 @@ func treeOf(t *testing.T, content map[string]string) Tree {
 		if err := tree.Write(name, text); err != nil {
 			t.Fatal(err)
 		}
+	}
+	if content[".vmlist"] == "" {
+		guestlist.Write(t, tree.Root)
 	}
 	return tree
 }

@@ -6,6 +6,7 @@ import (
 
 	"etcpve/agents/ha/files"
 	"etcpve/agents/kit/task"
+	"etcpve/fixtures/guestlist"
 )
 
 func TestTasksPassWishesOn(t *testing.T) {
@@ -15,6 +16,7 @@ func TestTasksPassWishesOn(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	guestlist.Write(t, tr.Root)
 	for _, c := range []struct {
 		kind, id   string
 		params     map[string]string
@@ -48,6 +50,7 @@ func TestWhatAStoppedLRMCannotDoIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	guestlist.Write(t, tr.Root)
 	for _, kind := range []string{Stop, Migrate} {
 		err := Tasks(tr.Root)[kind](t.Context(), task.Request{Type: kind, ID: "100", Params: map[string]string{"target": "n2"}}, &task.Log{})
 		if queued, _ := tr.Queued(); err == nil || !strings.Contains(err.Error(), "pve-ha-lrm is stopped") || len(queued) > 0 {

@@ -26,6 +26,7 @@ import (
 	"etcpve/agents/kit/sample"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
+	"etcpve/fixtures/guestlist"
 )
 
 // plant writes files of a tree.
@@ -42,6 +43,7 @@ func plant(t *testing.T, all map[string]string) files.Tree {
 			t.Fatal(err)
 		}
 	}
+	guestlist.Write(t, tree.Root)
 	return tree
 }
 

@@ -9,8 +9,6 @@ package pcilayout
 
 import (
 	"context"
-	"errors"
-	"io/fs"
 	"slices"
 	"strconv"
 	"strings"
@@ -105,9 +103,6 @@ func UnfitNodes(v *view.View, c *guest.Config) ([]string, error) {
 		return nil, nil
 	}
 	m, err := v.Members()
-	if errors.Is(err, fs.ErrNotExist) { // a plain directory
-		return nil, nil
-	}
 	if err != nil {
 		return nil, err
 	}

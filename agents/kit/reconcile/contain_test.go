@@ -63,19 +63,19 @@ func save(t *testing.T, tree, path, text string) {
 func TestAPanicFailsOneKey(t *testing.T) {
 	for _, method := range []string{"Desired", "Observe", "Track", "Plan", "Apply", "Report"} {
 		t.Run(method, func(t *testing.T) {
-			tree := newTree(t, "power", ".status")
+			tree := newMount(t)
 			a, o := newLamp(tree)
 			log, err := os.Create(filepath.Join(t.TempDir(), "log"))
 			if err != nil {
 				t.Fatal(err)
 			}
 			o.Log = slog.New(slog.NewTextHandler(log, nil))
-			write(t, tree, "power/1", "on")
+			write(t, tree, "lamps/1", "on")
 			loop := start(t, fragile{a}, o)
-			eventually(t, "the first status", func() bool { return Read(tree, "power/1").State == Applied })
-			save(t, tree, "power/1", method)
+			eventually(t, "the first status", func() bool { return Read(tree, "lamps/1").State == Applied })
+			save(t, tree, "lamps/1", method)
 			var d Document
-			eventually(t, "the failure", func() bool { d = Read(tree, "power/1"); return d.State == Failed })
+			eventually(t, "the failure", func() bool { d = Read(tree, "lamps/1"); return d.State == Failed })
 			if !strings.Contains(fmt.Sprint(d.Errors), "crash in "+method) || d.Value("lit") != "on" {
 				t.Errorf("got %+v, want the panic and the last known facts", d)
 			}
@@ -85,10 +85,10 @@ func TestAPanicFailsOneKey(t *testing.T) {
 			if _, err := loop.PlanFiles(t.Context(), nil); err != nil {
 				t.Errorf("PlanFiles: %v", err)
 			}
-			save(t, tree, "power/2", "on")
+			save(t, tree, "lamps/2", "on")
 			eventually(t, "another key", func() bool { return a.is("2") == "on" })
-			save(t, tree, "power/1", "again")
-			eventually(t, "the corrected key", func() bool { return Read(tree, "power/1").State == Applied })
+			save(t, tree, "lamps/1", "again")
+			eventually(t, "the corrected key", func() bool { return Read(tree, "lamps/1").State == Applied })
 		})
 	}
 }
@@ -149,7 +149,7 @@ func (a hanging) Apply(ctx context.Context, key string, action light) error {
 }
 
 func TestAnOverdueKeySaysSo(t *testing.T) {
-	tree := newTree(t, "power", ".status")
+	tree := newMount(t)
 	lamp, o := newLamp(tree)
 	w, err := newWatcher(tree, o.Watches, newInputs(), nil, o.Log) // outside of virtual time
 	if err != nil {
@@ -161,31 +161,31 @@ func TestAnOverdueKeySaysSo(t *testing.T) {
 		loop := NewLoop(a, o)
 		ctx, cancel := context.WithCancel(t.Context())
 		q := newQueue(loop.Options, func(ctx context.Context, key string) (time.Duration, error) { return loop.runner.run(ctx, key, w) })
-		write(t, tree, "power/1", "on")
+		write(t, tree, "lamps/1", "on")
 		q.add(ctx, "1", true)
 		pass(time.Second)
 		for _, key := range []string{"1", "2"} { // the second has no status yet
-			write(t, tree, "power/"+key, "slow")
+			write(t, tree, "lamps/"+key, "slow")
 			q.add(ctx, key, true)
 		}
 		pass(overdueAfter + time.Second)
 		const want = "[{agent 'light slow' has not finished after 10s: waiting for storage 'nas'}]"
 		for key, lit := range map[string]string{"1": "on", "2": ""} {
-			if d := Read(tree, "power/"+key); d.State != Deferred || fmt.Sprint(d.Pending) != want || d.IsOf([]byte("slow")) || d.Value("lit") != lit {
+			if d := Read(tree, "lamps/"+key); d.State != Deferred || fmt.Sprint(d.Pending) != want || d.IsOf([]byte("slow")) || d.Value("lit") != lit {
 				t.Errorf("key %s: got %+v, want pending %s", key, d, want)
 			}
 		}
 		for _, isHung := range []bool{true, false} {
 			a.isHung.Store(isHung)
 			pass(2 * causeInterval)
-			pending := Read(tree, "power/1").Pending
+			pending := Read(tree, "lamps/1").Pending
 			if len(pending) != 1 || strings.HasSuffix(pending[0].Reason, ": storage 'nas' is not responding") != isHung {
 				t.Errorf("the storage hangs: %t, but the status has pending %v", isHung, pending)
 			}
 		}
 		close(a.answer)
-		if pass(time.Second); Read(tree, "power/1").State != Applied {
-			t.Errorf("afterwards: got %+v, want applied", Read(tree, "power/1"))
+		if pass(time.Second); Read(tree, "lamps/1").State != Applied {
+			t.Errorf("afterwards: got %+v, want applied", Read(tree, "lamps/1"))
 		}
 		cancel()
 		q.wait()

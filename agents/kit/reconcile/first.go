@@ -1,8 +1,6 @@
 package reconcile
 
 import (
-	"errors"
-	"io/fs"
 	"maps"
 	"path"
 	"slices"
@@ -18,7 +16,7 @@ const witness = "storage.cfg"
 // both think so, so what they do must be safe to repeat.
 func IsFirstNode(v *view.View, node string, can func(node string) bool) (bool, error) {
 	m, err := v.Members()
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a plain directory has no members
+	if err != nil {
 		return false, err
 	}
 	stateOn := func(name string) State {

@@ -17,11 +17,11 @@ func TestFilesThatDesiredReadsAreWatched(t *testing.T) {
 
 func testWatchedInputs(t *testing.T, cached bool) {
 	t.Parallel()
-	tree := newTree(t, "power", "shades")
+	tree := newTree(t, "lamps", "shades")
 	write(t, tree, "shades/a", "red")
-	write(t, tree, "power/1", "@shades/a")
-	write(t, tree, "power/2", "@later/b")
-	write(t, tree, "power/3", "@top")
+	write(t, tree, "lamps/1", "@shades/a")
+	write(t, tree, "lamps/2", "@later/b")
+	write(t, tree, "lamps/3", "@top")
 	a, o := newLamp(tree)
 	o.CacheFiles, o.Resync = cached, 1<<62 // only events count
 	loop := start(t, a, o)
@@ -38,15 +38,15 @@ func testWatchedInputs(t *testing.T, cached bool) {
 	}
 	write(t, tree, "later/b", "blue")
 	eventually(t, "an input in a new directory", func() bool { return a.is("2") == "blue" })
-	if err := os.Remove(filepath.Join(tree, "power/1")); err != nil {
+	if err := os.Remove(filepath.Join(tree, "lamps/1")); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the inputs of a removed key are forgotten", func() bool { return len(loop.inputs.affected("shades/a")) == 0 })
 }
 
 func TestPlanFiles(t *testing.T) {
-	tree := newTree(t, "power")
-	for path, text := range map[string]string{"power/100": "@shade", "power/99": "on", "power/7": "on", "shade": "red"} {
+	tree := newTree(t, "lamps")
+	for path, text := range map[string]string{"lamps/100": "@shade", "lamps/99": "on", "lamps/7": "on", "shade": "red"} {
 		write(t, tree, path, text)
 	}
 	a, o := newLamp(tree)
@@ -74,9 +74,9 @@ func TestPlanFiles(t *testing.T) {
 		{map[string][]byte{"shade": []byte("red")}, ""},
 		{map[string][]byte{"unread": []byte("x")}, ""},
 		{map[string][]byte{"shade": []byte("blue")}, "100 {light blue {lamp light it is not blue false false}}"},
-		{map[string][]byte{"power/8": []byte("new")}, "8 {light new {lamp light it is not new false false}}"},
-		{map[string][]byte{"power/99": nil}, "99 {light  {lamp light it is not  false false}}"},
-		{map[string][]byte{"power/99": []byte("broken")}, "99 power/99:1: broken"},
+		{map[string][]byte{"lamps/8": []byte("new")}, "8 {light new {lamp light it is not new false false}}"},
+		{map[string][]byte{"lamps/99": nil}, "99 {light  {lamp light it is not  false false}}"},
+		{map[string][]byte{"lamps/99": []byte("broken")}, "99 lamps/99:1: broken"},
 	} {
 		if got := plan(t.Context(), c.files); got != c.want || a.tries != 0 {
 			t.Errorf("%q: got %q after %d actions, want %q", c.files, got, a.tries, c.want)
@@ -101,11 +101,11 @@ func (a chandelier) Report(key, desired, observed string, err error) Report {
 }
 
 func TestTheStatusOfAFurtherFileGoesWithIt(t *testing.T) {
-	tree := newTree(t, "power", ".status")
+	tree := newMount(t)
 	a, o := newLamp(tree)
-	write(t, tree, "power/1", "a b")
+	write(t, tree, "lamps/1", "a b")
 	start(t, chandelier{a}, o)
 	eventually(t, "both others", func() bool { return Read(tree, "a").State == Applied && Read(tree, "b").State == Applied })
-	write(t, tree, "power/1", "a")
+	write(t, tree, "lamps/1", "a")
 	eventually(t, "one is withdrawn", func() bool { return Read(tree, "a").State == Applied && Read(tree, "b").State == "" })
 }

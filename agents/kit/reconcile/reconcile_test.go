@@ -5,7 +5,6 @@ import (
 	"crypto/sha1"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -20,6 +19,7 @@ import (
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/fixtures/await"
+	"etcpve/fixtures/mounted"
 )
 
 // lamp is an agent whose machine is a map: key → text of the file.
@@ -41,12 +41,12 @@ func (l light) Describe() Step {
 
 // Desired follows a text that begins with @ to the file that it names.
 func (a *lamp) Desired(v *view.View, key string) (string, error) {
-	text, err := v.Text("power/" + key)
+	text, err := v.Text("lamps/" + key)
 	if other, ok := strings.CutPrefix(text, "@"); ok {
 		return v.Text(other)
 	}
 	if text == "broken" {
-		return "broken", fmt.Errorf("power/%s:1: broken", key)
+		return "broken", fmt.Errorf("lamps/%s:1: broken", key)
 	}
 	return text, err
 }
@@ -79,7 +79,7 @@ func (a *lamp) Apply(_ context.Context, key string, action light) error {
 }
 
 func (a *lamp) Report(key, desired, observed string, _ error) Report {
-	r := Report{Path: "power/" + key, Lines: []Line{{"lit", observed}}}
+	r := Report{Path: "lamps/" + key, Lines: []Line{{"lit", observed}}}
 	if desired != "" {
 		r.Content = []byte(desired)
 	}
@@ -106,11 +106,21 @@ func newTree(t *testing.T, dirs ...string) string {
 	return tree
 }
 
+// newMount returns a tree that has status files.
+func newMount(t *testing.T) string {
+	t.Helper()
+	tree := mounted.Node(t, "n1")
+	if err := os.Mkdir(filepath.Join(tree, "lamps"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	return tree
+}
+
 func newLamp(tree string) (*lamp, Options) {
 	a := &lamp{lit: map[string]string{}, fail: map[string]error{}, runs: map[string]int{}}
 	return a, Options{
 		Name: "lamp", Tree: tree, Node: "n1", Log: slog.New(slog.DiscardHandler),
-		Watches: []Watch{{Dir: "power", Key: func(name string) (string, bool) {
+		Watches: []Watch{{Dir: "lamps", Key: func(name string) (string, bool) {
 			_, ok := layout.ParseVMID(name)
 			return name, ok
 		}}},
@@ -151,19 +161,19 @@ func eventually(t *testing.T, what string, ok func() bool) {
 }
 
 func TestFilesAreFollowed(t *testing.T) {
-	tree := newTree(t, "power")
-	write(t, tree, "power/1", "old")
+	tree := newTree(t, "lamps")
+	write(t, tree, "lamps/1", "old")
 	a, o := newLamp(tree)
 	start(t, a, o)
 	eventually(t, "what was there at the start", func() bool { return a.is("1") == "old" })
-	write(t, tree, "power/2", "new")
+	write(t, tree, "lamps/2", "new")
 	eventually(t, "a new file", func() bool { return a.is("2") == "new" })
-	write(t, tree, "power/2.tmp.1", "newer")
-	if err := os.Rename(filepath.Join(tree, "power/2.tmp.1"), filepath.Join(tree, "power/2")); err != nil {
+	write(t, tree, "lamps/2.tmp.1", "newer")
+	if err := os.Rename(filepath.Join(tree, "lamps/2.tmp.1"), filepath.Join(tree, "lamps/2")); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "a renamed file", func() bool { return a.is("2") == "newer" })
-	if err := os.Remove(filepath.Join(tree, "power/2")); err != nil {
+	if err := os.Remove(filepath.Join(tree, "lamps/2")); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "a removed file", func() bool { return a.is("2") == "" })
@@ -174,29 +184,29 @@ func TestDirectoriesComeAndGo(t *testing.T) {
 	a, o := newLamp(tree)
 	start(t, a, o)
 	for _, text := range []string{"first", "second"} {
-		if err := os.Mkdir(filepath.Join(tree, "power"), 0o755); err != nil {
+		if err := os.Mkdir(filepath.Join(tree, "lamps"), 0o755); err != nil {
 			t.Fatal(err)
 		}
-		write(t, tree, "power/1", text)
+		write(t, tree, "lamps/1", text)
 		eventually(t, text, func() bool { return a.is("1") == text })
-		write(t, tree, "power/1", text+" again")
+		write(t, tree, "lamps/1", text+" again")
 		eventually(t, text+" again", func() bool { return a.is("1") == text+" again" })
-		if err := os.RemoveAll(filepath.Join(tree, "power")); err != nil {
+		if err := os.RemoveAll(filepath.Join(tree, "lamps")); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
 func TestNothingIsConcludedFromAnAbsentTree(t *testing.T) {
-	tree := newTree(t, "power")
-	write(t, tree, "power/1", "on")
+	tree := newTree(t, "lamps")
+	write(t, tree, "lamps/1", "on")
 	a, o := newLamp(tree)
 	a.lit["1"] = "on"
 	o.Keys = func(context.Context) ([]string, error) { return []string{"1"}, nil }
 	if err := os.Rename(filepath.Join(tree, "nodes"), filepath.Join(tree, "unmounted")); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Remove(filepath.Join(tree, "power/1")); err != nil {
+	if err := os.Remove(filepath.Join(tree, "lamps/1")); err != nil {
 		t.Fatal(err)
 	}
 	start(t, a, o)
@@ -207,28 +217,28 @@ func TestNothingIsConcludedFromAnAbsentTree(t *testing.T) {
 }
 
 func TestOneFailureDoesNotHideTheRest(t *testing.T) {
-	tree := newTree(t, "power", ".status")
+	tree := newMount(t)
 	for key, text := range map[string]string{"1": "bad", "2": "good", "3": "broken", "4": "dim", "5": "worse"} {
-		write(t, tree, "power/"+key, text)
+		write(t, tree, "lamps/"+key, text)
 	}
 	a, o := newLamp(tree)
-	a.fail["bad"] = errors.Join(errors.New("power/1:1: light: fuse"), errors.New("power/1:2: cord: frayed"))
+	a.fail["bad"] = errors.Join(errors.New("lamps/1:1: light: fuse"), errors.New("lamps/1:2: cord: frayed"))
 	a.fail["worse"] = fmt.Errorf("5: %w", Abandon(errors.New("no socket")))
 	a.fail["worse!"] = errors.New("must not be tried")
 	start(t, a, o)
 	for key, want := range map[string]string{
-		"1": "state: failed|lit: |error: power/1:1: light: fuse|error: power/1:2: cord: frayed",
+		"1": "state: failed|lit: |error: lamps/1:1: light: fuse|error: lamps/1:2: cord: frayed",
 		"2": "state: applied|lit: good",
-		"3": "state: failed|lit: |error: power/3:1: broken",
+		"3": "state: failed|lit: |error: lamps/3:1: broken",
 		"4": "state: pending|lit: dim|pending: light: needs restart",
 		"5": "state: failed|lit: |error: 5: no socket",
 	} {
 		var got string
 		eventually(t, key+": "+want, func() bool {
-			text, _ := os.ReadFile(filepath.Join(tree, ".status/power", key))
+			text, _ := os.ReadFile(filepath.Join(tree, ".status/lamps", key))
 			var kept []string
 			for line := range strings.Lines(string(text)) {
-				if name, _, _ := strings.Cut(line, ":"); !slices.Contains([]string{"digest", "node", "time", "process"}, name) {
+				if name, _, _ := strings.Cut(line, ":"); !slices.Contains([]string{"digest", "version", "node", "time", "process"}, name) {
 					kept = append(kept, strings.TrimSuffix(line, "\n"))
 				}
 			}
@@ -239,7 +249,7 @@ func TestOneFailureDoesNotHideTheRest(t *testing.T) {
 }
 
 func TestOwnChangesDoNotEndABackOff(t *testing.T) {
-	tree := newTree(t, "nodes/n1", "power", ".holders")
+	tree := newTree(t, "nodes/n1", "lamps", ".holders")
 	_, o := newLamp(tree)
 	watches := append(o.Watches, Watch{Dir: ".holders", Key: o.Watches[0].Key, Unlisted: true, KeepsBackoff: true})
 	w, err := newWatcher(tree, watches, newInputs(), nil, o.Log)
@@ -253,7 +263,7 @@ func TestOwnChangesDoNotEndABackOff(t *testing.T) {
 	for _, c := range []struct {
 		path string
 		want wakeUp
-	}{{".holders/100", wakeUp{"100", true}}, {"power/101", wakeUp{"101", false}}} {
+	}{{".holders/100", wakeUp{"100", true}}, {"lamps/101", wakeUp{"101", false}}} {
 		write(t, tree, c.path, "x")
 		got := <-w.keys
 		for got.key != c.want.key { // a write raises several events
@@ -266,11 +276,11 @@ func TestOwnChangesDoNotEndABackOff(t *testing.T) {
 }
 
 func TestPlanThatNeverEmptiesIsAnError(t *testing.T) {
-	a, o := newLamp(newTree(t, "power", ".status"))
-	write(t, o.Tree, "power/1", "x!")
+	a, o := newLamp(newMount(t))
+	write(t, o.Tree, "lamps/1", "x!")
 	start(t, a, o)
 	eventually(t, "the error", func() bool {
-		return slices.Equal(Read(o.Tree, "power/1").Errors, []string{"1: steps remain after 5 attempts: light x!, light x!!"})
+		return slices.Equal(Read(o.Tree, "lamps/1").Errors, []string{"1: steps remain after 5 attempts: light x!, light x!!"})
 	})
 }
 
@@ -295,14 +305,14 @@ func (a stepwiseLamp) Apply(ctx context.Context, key string, action light) error
 }
 
 func TestPlanThatKeepsAdvancingIsPending(t *testing.T) {
-	l, o := newLamp(newTree(t, "power", ".status"))
-	write(t, o.Tree, "power/1", "abcdefghijklmnop")
+	l, o := newLamp(newMount(t))
+	write(t, o.Tree, "lamps/1", "abcdefghijklmnop")
 	a := stepwiseLamp{l, make(chan struct{})}
 	release := sync.OnceFunc(func() { close(a.release) })
 	defer release()
 	start(t, a, o)
 	status := func() string {
-		text, _ := os.ReadFile(filepath.Join(o.Tree, ".status/power/1")) // it is missing at first
+		text, _ := os.ReadFile(filepath.Join(o.Tree, ".status/lamps/1")) // it is missing at first
 		return string(text)
 	}
 	await.Contains(t, "the status after five rounds", status, "state: pending\n", "pending: agent: next: light abcdef\n")
@@ -325,21 +335,21 @@ func (a slowLamp) Apply(ctx context.Context, key string, action light) error {
 }
 
 func TestAnEarlyReportIsVisibleDuringALongAction(t *testing.T) {
-	tree := newTree(t, "power", ".status")
-	write(t, tree, "power/100", "on")
+	tree := newMount(t)
+	write(t, tree, "lamps/100", "on")
 	l, o := newLamp(tree)
 	l.lit["100"], o.ReportEarly = "dim", true
 	a := slowLamp{l, make(chan struct{}), make(chan struct{})}
 	start(t, a, o)
 	defer close(a.release)
 	<-a.began
-	if text, err := os.ReadFile(filepath.Join(tree, ".status/power/100")); !strings.HasPrefix(string(text), "state: pending\n") {
+	if text, err := os.ReadFile(filepath.Join(tree, ".status/lamps/100")); !strings.HasPrefix(string(text), "state: pending\n") {
 		t.Errorf("the status during the action is %q, %v; want pending", text, err)
 	}
 }
 
 func TestStatusIsWrittenOnlyWhenItChanges(t *testing.T) {
-	tree := newTree(t, ".status")
+	tree := newMount(t)
 	p := Publisher{Tree: tree, Node: "n1"}
 	path := filepath.Join(tree, ".status/nodes/n1/qemu-server/100.conf")
 	r := Report{Path: "nodes/n1/qemu-server/100.conf", Content: []byte("cores: 2\n"), Lines: []Line{{"guest", "running"}}}
@@ -352,14 +362,11 @@ func TestStatusIsWrittenOnlyWhenItChanges(t *testing.T) {
 			t.Errorf("no %q in\n%s", line, text)
 		}
 	}
-	past := time.Now().Add(-time.Hour)
-	if err := os.Chtimes(path, past, past); err != nil {
-		t.Fatal(err)
-	}
+	time.Sleep(2 * time.Millisecond) // the resolution of the time that is written
 	if err := p.Publish(r, nil); err != nil {
 		t.Fatal(err)
 	}
-	if info, _ := os.Stat(path); time.Since(info.ModTime()) < time.Minute {
+	if again, _ := os.ReadFile(path); string(again) != string(text) {
 		t.Error("written again without a change")
 	}
 	if err := p.Publish(r, errors.New("no")); err != nil {
@@ -379,28 +386,6 @@ func TestStatusIsWrittenOnlyWhenItChanges(t *testing.T) {
 	}
 	if _, err := os.Stat(path); !os.IsNotExist(err) {
 		t.Errorf("the status of a file that has gone: %v", err)
-	}
-}
-
-func TestAReaderInAPlainDirectoryGetsAWholeStatus(t *testing.T) {
-	p := Publisher{Tree: newTree(t, ".status"), Node: "n1"}
-	r := Report{Path: "power/100", Content: []byte("on")}
-	if err := p.Publish(r, errors.New("first")); err != nil {
-		t.Fatal(err)
-	}
-	reader, err := os.Open(filepath.Join(p.Tree, ".status/power/100"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer reader.Close()
-	if err := p.Publish(r, errors.New("second")); err != nil {
-		t.Fatal(err)
-	}
-	if text, err := io.ReadAll(reader); err != nil || !strings.HasSuffix(string(text), "error: first\n") {
-		t.Errorf("the open file has %q, %v; want the first document unchanged", text, err)
-	}
-	if got := Read(p.Tree, r.Path).Errors; !slices.Equal(got, []string{"second"}) {
-		t.Errorf("the next reader gets the errors %q, want the second", got)
 	}
 }
 
@@ -543,15 +528,12 @@ func TestAgainIsKept(t *testing.T) {
 }
 
 func TestWhatIsPublishedCanBeReadAgain(t *testing.T) {
-	tree := t.TempDir()
-	if err := os.Mkdir(filepath.Join(tree, statusDir), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if d := Read(tree, "a/b.conf"); !reflect.DeepEqual(d, Document{}) {
+	tree := newMount(t)
+	if d := Read(tree, "sdn/b.conf"); !reflect.DeepEqual(d, Document{}) {
 		t.Errorf("of a file of which nothing is said: %+v", d)
 	}
 	begun := time.Now().Truncate(time.Millisecond)
-	r := Report{Path: "a/b.conf", Content: []byte("x"), Lines: []Line{{"guest", "running"}, {"pid", "7"}},
+	r := Report{Path: "sdn/b.conf", Content: []byte("x"), Lines: []Line{{"guest", "running"}, {"pid", "7"}},
 		Pending: []Pending{{"cores", "needs a restart: it is 2 now"}}}
 	if err := (Publisher{Tree: tree, Node: "n1"}).Publish(r, errors.New("one\ntwo: three")); err != nil {
 		t.Fatal(err)

@@ -1,20 +1,15 @@
 package reconcile
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/report"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
 	"etcpve/cfs/layout/treefile"
 )
 
@@ -41,8 +36,7 @@ const (
 	maxLine     = 4 << 10
 )
 
-// A Publisher writes status documents. It writes nothing when the tree has no
-// place for them, as a plain directory has not.
+// A Publisher writes status documents. It writes nothing while the tree is not mounted.
 type Publisher struct{ Tree, Node string }
 
 // Publish says what came of a run, unless that is said already. A failure is
@@ -77,20 +71,9 @@ func (p Publisher) hasStatusDir() bool {
 	return err == nil
 }
 
-// writeDocument replaces a document in one step. The cluster file system does that when the file is
-// closed; in a plain directory it takes a rename, or readers would see an empty document.
+// writeDocument replaces a document. pmxcfs makes its directories, and shows it whole when it is closed.
 func (p Publisher) writeDocument(of string, text []byte) error {
-	path, write := filepath.Join(p.Tree, statusDir, of), os.WriteFile
-	var system unix.Statfs_t
-	if unix.Statfs(p.Tree, &system) == nil && system.Type != unix.FUSE_SUPER_MAGIC {
-		write = draft.Save
-	}
-	err := write(path, text, 0o640)
-	// The file system makes the directories itself; a plain directory needs them made.
-	if errors.Is(err, fs.ErrNotExist) && treefile.MkdirAll(filepath.Dir(path), 0o755) == nil {
-		err = write(path, text, 0o640)
-	}
-	return err
+	return os.WriteFile(filepath.Join(p.Tree, statusDir, of), text, 0o640)
 }
 
 func (p Publisher) document(r Report, err error, now time.Time) string {

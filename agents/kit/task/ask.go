@@ -269,7 +269,7 @@ func (a Asking) findRequest(name, claimed string) (File, error) {
 			return f, nil
 		}
 	}
-	return find(dir, requestKey, name) // the file system has restarted, or the tree is a plain directory
+	return find(dir, requestKey, name) // the file system has restarted
 }
 
 func find(dir, key, value string) (File, error) {

@@ -12,6 +12,7 @@ import (
 	"etcpve/cfs/format/upid"
 	"etcpve/cfs/layout/draft"
 	"etcpve/fixtures/await"
+	"etcpve/fixtures/mounted"
 )
 
 const threeNodes = `{"nodename": "n1", "cluster": {"name": "x", "version": 1, "nodes": 3, "quorate": 1}, "nodelist": {
@@ -113,27 +114,27 @@ func TestEndWaitsForTheTree(t *testing.T) {
 // TestOtherNodesFollowTheLog by what is shown of it, also of a long one.
 func TestOtherNodesFollowTheLog(t *testing.T) {
 	o := newNode(t)
-	if err := os.MkdirAll(filepath.Join(o.Tree, ".status"), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	o.Handlers["talk"] = func(_ context.Context, _ Request, log *Log) error {
+	o.Tree = mounted.Node(t, "n1")
+	// The mount refuses unknown types of tasks.
+	o.Handlers["qmstart"] = func(_ context.Context, _ Request, log *Log) error { log.Printf("said hello"); return nil }
+	o.Handlers["qmstop"] = func(_ context.Context, _ Request, log *Log) error {
 		// In one write: the agent also shows the log while the task runs, and the follower would get more.
 		log.Printf("%slast", strings.Repeat(strings.Repeat("word ", 10)+"\n", 1000))
 		return nil
 	}
 	defer begin(t, o)()
-	for kind, want := range map[string]int{"echo": 1, "talk": 2} {
+	for kind, want := range map[string]int{"qmstart": 1, "qmstop": 2} {
 		var lines []string
 		a := Asking{Tree: o.Tree, Node: "n1", Line: func(line string) { lines = append(lines, line) }}
-		if err := a.Do(t.Context(), Request{Type: kind, Params: map[string]string{"text": "hello"}}); err != nil {
+		if err := a.Do(t.Context(), Request{Type: kind, ID: "100"}); err != nil {
 			t.Fatal(err)
 		}
 		switch {
 		case len(lines) < want:
 			t.Errorf("%s: followed %q", kind, lines)
-		case kind == "echo" && lines[0] != "said hello":
+		case kind == "qmstart" && lines[0] != "said hello":
 			t.Errorf("followed %q", lines)
-		case kind == "talk" && (lines[0] != "..." || lines[len(lines)-1] != "last" || len(lines) > 400):
+		case kind == "qmstop" && (lines[0] != "..." || lines[len(lines)-1] != "last" || len(lines) > 400):
 			t.Errorf("followed %d lines, %q to %q", len(lines), lines[0], lines[len(lines)-1])
 		}
 	}

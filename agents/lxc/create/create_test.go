@@ -18,6 +18,7 @@ import (
 	"etcpve/agents/lxc/node"
 	"etcpve/agents/storage"
 	"etcpve/cfs/layout"
+	"etcpve/fixtures/mounted"
 	"etcpve/plugins/storage/dir"
 )
 
@@ -38,12 +39,7 @@ func newScene(t *testing.T) scene {
 			t.Skip(err)
 		}
 	}
-	tree, run, store := t.TempDir(), t.TempDir(), t.TempDir()
-	for _, path := range []string{"nodes/n1/lxc", "nodes/n1/tasks", "power", ".status", "firewall"} {
-		if err := os.MkdirAll(filepath.Join(tree, path), 0o755); err != nil {
-			t.Fatal(err)
-		}
-	}
+	tree, run, store := mounted.Node(t, "n1"), t.TempDir(), t.TempDir()
 	if err := os.Mkdir(filepath.Join(run, "lock"), 0o755); err != nil {
 		t.Fatal(err)
 	}

@@ -28,6 +28,7 @@ func TestTheMachineFollowsTheTreeAndKeepsHandEdits(t *testing.T) {
 	run := func(name, text string) reconcile.Document {
 		t.Helper()
 		must(os.RemoveAll(f.Tree + "/.status/nodes"))
+		must(os.MkdirAll(f.Tree+"/.status/nodes/n1", 0o755))
 		write(f.Tree+"/nodes/n1/"+name, text)
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)

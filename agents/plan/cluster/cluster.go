@@ -64,7 +64,7 @@ func (p Planner) Plan(ctx context.Context, files plan.Files) (plan.Result, error
 // Members returns the nodes of the cluster that self is in, and whether each is online.
 func Members(tree *view.View, self string) (map[string]bool, error) {
 	members, err := tree.Members()
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a plain directory has none
+	if err != nil {
 		return nil, err
 	}
 	online := map[string]bool{}

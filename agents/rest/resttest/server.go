@@ -26,6 +26,8 @@ import (
 	"etcpve/agents/kit/front/fronttest"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/rest"
+	"etcpve/cfs/layout"
+	"etcpve/fixtures/guestlist"
 )
 
 // Headers by which callers show who they are: root, and ann@pve, who may do with VM 100
@@ -40,6 +42,8 @@ type Tree struct {
 	testing.TB
 	Dir string
 	Who *access.Authenticator
+
+	listsGuests bool // Put keeps .vmlist, which a mount does itself
 }
 
 // NewTree makes a tree that ends with the test.
@@ -49,7 +53,10 @@ func NewTree(t testing.TB) *Tree {
 	if err := os.WriteFile(filepath.Join(dir, ".members"), []byte(`{"nodename":"n1","version":0}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return In(t, dir)
+	guestlist.Write(t, dir)
+	s := In(t, dir)
+	s.listsGuests = true
+	return s
 }
 
 // In brings the people into a tree that is there.
@@ -103,6 +110,9 @@ func (s *Tree) Put(name, content string) {
 	path := filepath.Join(s.Dir, name)
 	s.Must(os.MkdirAll(filepath.Dir(path), 0o755))
 	s.Must(os.WriteFile(path, []byte(content), 0o600))
+	if _, isGuest := layout.GuestOf(name); isGuest && s.listsGuests {
+		guestlist.Write(s, s.Dir)
+	}
 }
 
 // Read returns a file of the tree.

@@ -34,7 +34,7 @@ func storageJobs(c storage.Catalog, taskType string, keys []string) jobs.Kind {
 	kind.Remarks = func(all []jobs.Job) ([]reconcile.Line, error) { return warnOfOtherNodes(c.Tree, all, kind.Deletes) }
 	kind.Request = func(j jobs.Job) (*task.Request, error) {
 		// The run would stay due, and start the moment that a removed node continues alone.
-		if m, err := view.Dir(c.Tree).MembersIfMounted(); err != nil || kind.Deletes && m.Cluster && !m.Quorate {
+		if m, err := view.Dir(c.Tree).Members(); err != nil || kind.Deletes && m.Cluster && !m.Quorate {
 			return nil, err
 		}
 		all, _, err := storage.ReadConfigs(c.Tree)
@@ -80,7 +80,7 @@ func warnOfOtherNodes(tree string, all []jobs.Job, runOnOneNode bool) (lines []r
 	if len(all) == 0 {
 		return nil, nil
 	}
-	cluster, err := view.Dir(tree).MembersIfMounted()
+	cluster, err := view.Dir(tree).Members()
 	if err != nil {
 		return nil, err
 	}

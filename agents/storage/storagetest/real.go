@@ -18,6 +18,7 @@ import (
 	"etcpve/agents/storage/capacity"
 	"etcpve/agents/storage/space"
 	"etcpve/fixtures/await"
+	"etcpve/fixtures/guestlist"
 )
 
 // Real is an empty storage that really keeps data, and has between 30 and 256 MiB of space.
@@ -76,6 +77,7 @@ func (r Real) Catalog(t *testing.T) storage.Catalog {
 	if err := errors.Join(os.MkdirAll(c.Tree+"/priv/lock", 0o755), os.WriteFile(filepath.Join(c.Tree, storage.File), []byte(text), 0o644)); err != nil {
 		t.Fatal(err)
 	}
+	guestlist.WriteSingleNode(t, c.Tree)
 	return c
 }
 

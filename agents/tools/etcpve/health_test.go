@@ -10,6 +10,7 @@ import (
 	"etcpve/agents/alerts/problem"
 	"etcpve/agents/files"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/fixtures/mounted"
 )
 
 func TestHealthExitsLikeAMonitoringPlugin(t *testing.T) {
@@ -31,8 +32,8 @@ func TestHealthExitsLikeAMonitoringPlugin(t *testing.T) {
 		}
 	}
 	expect(3, "UNKNOWN: cannot read")
-	must(os.WriteFile(filepath.Join(tree, ".members"), []byte(`{"nodename":"n1"}`), 0o600))
-	must(os.Mkdir(filepath.Join(tree, ".status"), 0o755))
+	mounted.Start(t, tree, "n1")
+	must(os.MkdirAll(filepath.Join(tree, "nodes/n1"), 0o755))
 	expect(3, "UNKNOWN: errors 0, warnings 1")
 	var entries []problem.Entry
 	for _, step := range []struct {

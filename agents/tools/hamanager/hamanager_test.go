@@ -10,6 +10,7 @@ import (
 
 	"etcpve/agents/ha/files"
 	"etcpve/cfs/cli/clitest"
+	"etcpve/fixtures/guestlist"
 )
 
 // tree is a cluster of three nodes with two VMs and a container.
@@ -21,12 +22,14 @@ func tree(t *testing.T) files.Tree {
 			t.Fatal(err)
 		}
 	}
+	guestlist.Write(t, tr.Root)
 	return tr
 }
 
 // call runs a command line and returns its output and errors.
 func call(t *testing.T, tr files.Tree, line string) string {
 	t.Helper()
+	guestlist.Write(t, tr.Root)
 	var out, errs strings.Builder
 	code := New(tr.Root).Run(t.Context(), strings.Fields(line), nil, &out, &errs)
 	if code != 0 {
@@ -218,6 +221,7 @@ func TestCommandsWarnOfWhatHAWillDo(t *testing.T) {
 		{"migrate 101 n1", "warning: service 'vm:101': node n1 cannot get the local CD image local:iso/x.iso\n"},
 	} {
 		var out strings.Builder
+		guestlist.Write(t, tr.Root)
 		if code := New(tr.Root).Run(t.Context(), strings.Fields(c[0]), nil, &out, &out); code != 0 || out.String() != c[1] {
 			t.Errorf("%s: got %d, %q; want %q", c[0], code, &out, c[1])
 		}

@@ -10,6 +10,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/agents/tools/known"
 	"etcpve/cfs/cli"
+	"etcpve/fixtures/guestlist"
 	"etcpve/plugins/storage/dir"
 )
 
@@ -29,6 +30,7 @@ func TestACompletionKnowsTheCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	guestlist.Write(t, tree)
 	run := host.System{}
 	c := known.Cluster{Catalog: storage.Catalog{Tree: tree, Node: "n1", Run: run, Plugins: map[string]storage.Plugin{"dir": dir.Plugin{Run: run}}}}
 	vm := map[string]string{"vmid": "100"}

@@ -21,6 +21,7 @@ import (
 	"etcpve/cfs/cli"
 	"etcpve/cfs/cli/clitest"
 	"etcpve/cfs/format/definitions"
+	"etcpve/fixtures/guestlist"
 	"etcpve/plugins/storage/lvm"
 )
 
@@ -31,6 +32,7 @@ func newPlace(t *testing.T, transcript string) Node {
 	if err := os.MkdirAll(filepath.Join(p.Tree, "priv/lock"), 0o755); err != nil {
 		t.Fatal(err)
 	}
+	guestlist.WriteSingleNode(t, p.Tree)
 	return p
 }
 

@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/access/methods"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/cli/clitest"
+	"etcpve/fixtures/guestlist"
 	"etcpve/plugins/realm/pve"
 )
 
@@ -30,6 +31,7 @@ func newTree(t *testing.T) string {
 			t.Fatal(err)
 		}
 	}
+	guestlist.Write(t, tree)
 	return tree
 }
 

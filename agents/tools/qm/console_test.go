@@ -62,7 +62,6 @@ func newGuest(t *testing.T) Node {
 	must(t, os.Truncate(image, 1<<20))
 	conf := "memory: 32\nbootdisk: ide0\nboot: order=ide0\nide0: " + image + "\nserial0: socket\nagent: 1\ntablet: 0\nballoon: 16\n"
 	must(t, draft.Save(filepath.Join(p.Tree, "nodes/n1/qemu-server/300.conf"), []byte(conf), 0o644))
-	must(t, os.MkdirAll(filepath.Join(p.Tree, ".status"), 0o755))
 	p.beginVMs(t)
 	if got := p.qm(t, "start 300"); got != "warning: kvm: the VM is emulated, which is very slow: KVM is disabled for this agent\n0" {
 		t.Fatalf("start: %q", got)

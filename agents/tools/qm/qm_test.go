@@ -24,6 +24,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/cli/clitest"
 	"etcpve/cfs/layout"
+	"etcpve/fixtures/mounted"
 	"etcpve/plugins/storage/dir"
 )
 
@@ -36,12 +37,11 @@ func newPlace(t *testing.T) Node {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(run) })
-	p := Node{Tree: t.TempDir(), Node: "n1", RunDir: run, TaskLogs: t.TempDir()}
+	p := Node{Tree: mounted.Node(t, "n1"), Node: "n1", RunDir: run, TaskLogs: t.TempDir()}
 	for path, text := range map[string]string{
 		"nodes/n1/qemu-server/100.conf": "#Fürst: a%3Ab\nmemory: 1024\nname: web\nscsi0: local:100/a.raw,size=2G\nbogus: 1\n[PENDING]\nmemory: 2048\ndelete: !name\n[snap]\nmemory: 512\n",
 		"nodes/n1/qemu-server/101.conf": "cores: 2\nlock: backup\n",
 		"nodes/n2/qemu-server/200.conf": "cipassword: geheim\ncores: 1\n",
-		"power/101":                     "running\n",
 	} {
 		name := filepath.Join(p.Tree, path)
 		if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
@@ -51,6 +51,7 @@ func newPlace(t *testing.T) Node {
 			t.Fatal(err)
 		}
 	}
+	must(t, os.WriteFile(filepath.Join(p.Tree, "power/101"), []byte("running\n"), 0o644))
 	p.beginTasks(t)
 	p.Storages = p.catalog()
 	p.Volumes = storages.Resolver{Catalog: p.Storages}

@@ -16,8 +16,7 @@ import (
 func (p Node) say(t *testing.T, text, more string) {
 	t.Helper()
 	path := filepath.Join(p.Tree, ".status/nodes/n1/qemu-server/101.conf")
-	must(t, os.MkdirAll(filepath.Dir(path), 0o755))
-	must(t, draft.Save(path, []byte("state: pending\ndigest: "+layout.Digest(text)+"\n"+more), 0o644))
+	must(t, os.WriteFile(path, []byte("state: pending\ndigest: "+layout.Digest(text)+"\n"+more), 0o644))
 }
 
 // TestSetFailsWithWhatTheAgentCouldNotDo waits for the agent, and passes on what

@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/datastore/blob"
 	"etcpve/agents/storage/prune"
+	"etcpve/fixtures/guestlist"
 )
 
 // node returns the catalog of a node whose only storage is an encrypted datastore.
@@ -34,6 +35,7 @@ func node(t testing.TB) storage.Catalog {
 			t.Fatal(err)
 		}
 	}
+	guestlist.WriteSingleNode(t, tree)
 	return storage.Catalog{Tree: tree, Node: "n1", Locks: t.TempDir(), Plugins: map[string]storage.Plugin{"datastore": New(tree)}}
 }
 

@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/storagetest"
+	"etcpve/fixtures/guestlist"
 	"etcpve/fixtures/loopback"
 	"etcpve/fixtures/system"
 	"etcpve/plugins/storage/iscsidirect"
@@ -86,6 +87,7 @@ func TestQEMUReadsAndWritesTheLUN(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(tree, storage.File), []byte(text), 0o640); err != nil {
 		t.Fatal(err)
 	}
+	guestlist.WriteSingleNode(t, tree)
 	catalog := storage.Catalog{Tree: tree, Node: "n1", Run: host.System{}, Locks: t.TempDir(),
 		Plugins: map[string]storage.Plugin{"iscsidirect": iscsidirect.New(host.System{})}}
 	b, err := catalog.Blockdev("san:lun1", "")

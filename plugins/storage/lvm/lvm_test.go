@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/kit/host/hosttest"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/storagetest"
+	"etcpve/fixtures/guestlist"
 	"etcpve/plugins/storage/lvm"
 )
 
@@ -257,6 +258,7 @@ func TestBasesAndSnapshotsAreActivatedToBeCopied(t *testing.T) {
 	for _, name := range []string{"base-100-disk-0", "base-100-disk-1", "vm-101-disk-0", "snap_vm-101-disk-0_one", "vm-102-disk-0"} {
 		m.lvs = append(m.lvs, &lv{name: name, pool: "pool", size: 4 << 20})
 	}
+	guestlist.WriteSingleNode(t, tree)
 	c := storage.Catalog{Tree: tree, Node: "n1", Run: copier{m}, Locks: t.TempDir(), Plugins: map[string]storage.Plugin{"lvmthin": lvm.NewThin(m)}}
 	const to = "lvs:vm-102-disk-0"
 	for _, from := range []storage.Copying{{From: "lvs:base-100-disk-0"}, {From: "lvs:vm-101-disk-0", Snapshot: "one"}} {

@@ -12,6 +12,7 @@ import (
 
 	"etcpve/agents/storage"
 	"etcpve/fixtures/golden"
+	"etcpve/fixtures/guestlist"
 	"etcpve/plugins/storage/rbd"
 )
 
@@ -161,6 +162,7 @@ func newCluster(t *testing.T, dir string) *cluster {
 	}
 	m := &machine{}
 	tree := t.TempDir()
+	guestlist.WriteSingleNode(t, tree)
 	c := &cluster{machine: m, guests: map[string]map[string]string{}, template: map[string]bool{}, Catalog: storage.Catalog{
 		Tree: tree, Node: "n1", Run: m, Plugins: map[string]storage.Plugin{"rbd": rbd.New(m, tree)}}}
 	if err == nil {

@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/kit/host/hosttest"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/storagetest"
+	"etcpve/fixtures/guestlist"
 	"etcpve/plugins/storage/zfspool"
 	"etcpve/plugins/storage/zfspool/zfspooltest"
 )
@@ -200,6 +201,7 @@ func TestAVolumeWithAChildDatasetIsNeitherCopiedNorFreed(t *testing.T) {
 	if err := os.WriteFile(c.Tree+"/storage.cfg", []byte("zfspool: tank\n\tpool tank/vms\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	guestlist.WriteSingleNode(t, c.Tree)
 	_, copyErr := c.Copy(t.Context(), storage.Copying{From: volume, To: "tank", VMID: 101, Format: storage.Subvol})
 	for _, err := range []error{copyErr, c.Export(t.Context(), volume, storage.Stream{Format: "zfs"}, io.Discard), c.Free(t.Context(), volume)} {
 		if !strings.Contains(fmt.Sprint(err), dataset+"/db") || !m.Has(dataset) {

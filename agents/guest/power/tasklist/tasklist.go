@@ -79,7 +79,7 @@ func (r *Recorder) lastWish(vmid uint32) wish {
 
 func (r *Recorder) lastSave(vmid uint32, request power.Request) (s save) {
 	s.time = power.PowerMark(request.Mark)
-	if versions, _ := history.Log(r.Tree, layout.PowerPath(vmid)); len(versions) > 0 { // a plain directory has none
+	if versions, _ := history.Log(r.Tree, layout.PowerPath(vmid)); len(versions) > 0 { // none while pmxcfs restarts
 		last := versions[len(versions)-1]
 		s.index, s.user = last.Index, last.User
 	}

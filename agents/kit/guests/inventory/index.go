@@ -29,7 +29,7 @@ type Guest struct {
 	Identity  map[string]string // MAC addresses and UUIDs by key
 	Protected bool
 
-	version uint64 // in .vmlist; 0 in a plain directory
+	version uint64 // in .vmlist
 }
 
 // Describe returns what a configuration on a node names.
@@ -85,7 +85,7 @@ func Recent(tree string, c *guest.Config) (*Index, error) {
 	indexes.Lock()
 	x := indexes.last
 	indexes.Unlock()
-	if x != nil && x.tree == tree && x.list != nil && time.Since(x.read) < recentAge {
+	if x != nil && x.tree == tree && time.Since(x.read) < recentAge {
 		if g := x.Find(c.VMID); g != nil && g.Digest == c.Digest {
 			return x, nil
 		}
@@ -118,23 +118,23 @@ var errMoved = errors.New("guest configurations kept moving while they were bein
 func readIndex(tree string, last *Index) (*Index, error) {
 	x := &Index{tree: tree, started: daemonStart(tree), read: time.Now()}
 	var err error
-	if x.list, err = treefile.ReadFile(filepath.Join(tree, vmlist.File)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if x.list, err = treefile.ReadFile(filepath.Join(tree, vmlist.File)); err != nil {
 		return nil, err
 	}
 	if last == nil || last.tree != tree || last.started != x.started || x.started == 0 {
 		last = &Index{}
 	}
-	if x.list != nil && bytes.Equal(x.list, last.list) {
+	if bytes.Equal(x.list, last.list) {
 		x.Guests, x.Deleted = last.Guests, last.Deleted
 		return x, nil
 	}
-	versions, err := x.versions()
+	versions, err := vmlist.Versions(x.list)
 	if err != nil {
 		return nil, err
 	}
 	for _, g := range slices.SortedFunc(maps.Keys(versions), func(a, b layout.Guest) int { return cmp.Compare(a.VMID, b.VMID) }) {
 		known := last.Find(g.VMID)
-		if known == nil || known.Guest != g || known.version == 0 || known.version != versions[g] {
+		if known == nil || known.Guest != g || known.version != versions[g] {
 			text, err := treefile.ReadFile(filepath.Join(tree, g.Path()))
 			if errors.Is(err, fs.ErrNotExist) {
 				return nil, errMoved
@@ -147,24 +147,11 @@ func readIndex(tree string, last *Index) (*Index, error) {
 		}
 		x.Guests = append(x.Guests, known)
 	}
-	if x.list != nil && last.list != nil && slices.EqualFunc(x.Guests, last.Guests, func(a, b *Guest) bool { return a.VMID == b.VMID }) {
+	if last.list != nil && slices.EqualFunc(x.Guests, last.Guests, func(a, b *Guest) bool { return a.VMID == b.VMID }) {
 		x.Deleted = last.Deleted
 		return x, nil
 	}
 	return x, x.readDeleted()
-}
-
-// versions lists the guests, each with a number that changes with its configuration.
-func (x *Index) versions() (map[layout.Guest]uint64, error) {
-	if x.list != nil {
-		return vmlist.Versions(x.list)
-	}
-	guests, err := view.Dir(x.tree).Guests()
-	versions := map[layout.Guest]uint64{}
-	for _, g := range guests {
-		versions[g] = 0
-	}
-	return versions, err
 }
 
 func (x *Index) readDeleted() error {
@@ -209,7 +196,7 @@ func Holders(tree string, notBefore time.Time) (map[uint32]holding.Record, error
 	return holders.volumes, nil
 }
 
-// daemonStart returns when the daemon of a mount was started, and 0 for a plain directory.
+// daemonStart returns when the daemon of a mount was started, and 0 while it restarts.
 func daemonStart(tree string) int64 {
 	var version struct{ StartTime int64 }
 	if text, err := treefile.ReadFile(filepath.Join(tree, ".version")); err != nil || json.Unmarshal(text, &version) != nil {

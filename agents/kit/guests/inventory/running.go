@@ -29,7 +29,7 @@ type Run struct {
 // Runs returns where a guest runs, as seen from the local node, and with which volumes.
 func (x *Index) Runs(vmid uint32, local string) (runs []Run, err error) {
 	nodes := []string{local}
-	members, err := view.Dir(x.tree).MembersIfMounted()
+	members, err := view.Dir(x.tree).Members()
 	if err != nil {
 		return nil, err
 	}

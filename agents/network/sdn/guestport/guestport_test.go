@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/network/bridgeport"
 	"etcpve/agents/network/sdn/status"
 	"etcpve/cfs/format/sdn"
+	"etcpve/fixtures/mounted"
 )
 
 // The VNet lo stands for one whose bridge exists, and the VNet absent for one whose bridge does not.
@@ -19,9 +20,9 @@ const running = `{"zones":{"ids":{"z1":{"type":"vlan","bridge-disable-mac-learni
 	"vnets":{"ids":{"lo":{"type":"vnet","zone":"z1","isolate-ports":1},"absent":{"type":"vnet","zone":"z1"}}}}`
 
 func TestAStartWaitsForTheAgentsReport(t *testing.T) {
-	tree := t.TempDir()
+	tree := mounted.Node(t, "n1")
 	for path, text := range map[string]string{
-		sdn.RunningFile: running, sdn.VNetsFile: "vnet: saved\n\tzone z1\n", ".status/sdn/other": "",
+		sdn.RunningFile: running, sdn.VNetsFile: "vnet: saved\n\tzone z1\n",
 		"nodes/n1/lxc/100.conf": "", "nodes/n2/qemu-server/200.conf": "",
 	} {
 		path = filepath.Join(tree, path)

@@ -31,6 +31,7 @@ type cluster struct {
 	ipam.Registry
 }
 
+// newCluster makes no mount, which would refuse the invalid files of the recorded cases.
 func newCluster(t *testing.T, files map[string]string) *cluster {
 	tree := t.TempDir()
 	c := &cluster{t, ipam.Registry{Tree: tree, Plugins: ipam.Plugins{
@@ -40,7 +41,7 @@ func newCluster(t *testing.T, files map[string]string) *cluster {
 		},
 		DNS: map[string]func(sdn.Server) ipam.NameServer{"powerdns": func(s sdn.Server) ipam.NameServer { return powerdns.New(tree, s) }},
 	}}}
-	for _, dir := range []string{"nodes/n1/lxc", "nodes/n2/lxc", "nodes/n1/qemu-server", "sdn", ".status", holding.Dir} {
+	for _, dir := range []string{"nodes/n1/lxc", "nodes/n2/lxc", "nodes/n1/qemu-server", "sdn", ".status/sdn", holding.Dir} {
 		c.must(os.MkdirAll(filepath.Join(tree, dir), 0o755))
 	}
 	for path, content := range files {

@@ -16,6 +16,7 @@ import (
 	"etcpve/agents/network/sdn/status"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/sdn"
+	"etcpve/fixtures/mounted"
 )
 
 // auditor has SDN.Audit on one path and below it.
@@ -35,9 +36,9 @@ func (a auditor) CheckAny(c method.Caller, path string, privileges ...string) er
 func TestAUserSeesOnlyTheirZone(t *testing.T) {
 	const running = `{"zones":{"ids":{"mine":{"type":"simple"},"other":{"type":"simple"}}},
 		"vnets":{"ids":{"aa":{"type":"vnet","zone":"mine"},"bb":{"type":"vnet","zone":"mine"},"cc":{"type":"vnet","zone":"other"}}}}`
-	tree := t.TempDir()
+	tree := mounted.Node(t, "n1")
 	failed := status.State{Name: status.Error, Reason: "no bridge"}
-	err := errors.Join(os.Mkdir(tree+"/sdn", 0o755), os.Mkdir(tree+"/.status", 0o755), os.WriteFile(filepath.Join(tree, sdn.RunningFile), []byte(running), 0o644),
+	err := errors.Join(os.WriteFile(filepath.Join(tree, sdn.RunningFile), []byte(running), 0o644),
 		reconcile.Publisher{Tree: tree, Node: "n1"}.Publish(reconcile.Report{Path: sdn.RunningFile, Content: []byte(running), PerNode: true,
 			Lines: []reconcile.Line{status.State{Name: status.Error}.Line("zone mine"), failed.Line("vnet bb")}}, nil))
 	if err != nil {

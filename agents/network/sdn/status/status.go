@@ -45,11 +45,6 @@ func Read(tree, node string) Node {
 // ReadFor is Read for a caller that has the applied configuration.
 func ReadFor(tree, node string, applied []byte) Node {
 	d := reconcile.Read(tree, "nodes/"+node+"/"+sdn.RunningFile)
-	if d.State == "" { // a plain directory keeps a single document
-		if own := reconcile.Read(tree, sdn.RunningFile); own.Value("scope") == "node" && own.Value("node") == node {
-			d = own
-		}
-	}
 	return Node{IsStopped: d.State == reconcile.Unknown, document: d, isCurrent: d.IsOf(applied)}
 }
 
