@@ -20,6 +20,7 @@ import (
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
+	"etcpve/fixtures/guestlist"
 	"etcpve/plugins"
 )
 
@@ -44,6 +45,16 @@ func (stoppedGuest) Running(context.Context, uint32) (bool, error) { return fals
 
 func newCluster(t *testing.T) *cluster {
 	tree := t.TempDir()
+	if err := os.WriteFile(filepath.Join(tree, ".members"), []byte(`{"nodename":"n2","nodelist":{"n1":{},"n2":{"online":1},"n3":{}}}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c := newClusterIn(t, tree)
+	guestlist.Write(t, tree)
+	return c
+}
+
+// newClusterIn is newCluster in a given tree, such as a mount.
+func newClusterIn(t *testing.T, tree string) *cluster {
 	catalog := storage.Catalog{Tree: tree, Node: "n2", Run: host.System{}, Plugins: plugins.Storage(host.System{}, tree), Locks: t.TempDir()}
 	files := conf.Files{Tree: tree, Node: "n2", Kind: layout.QEMU}
 	c := &cluster{T: t, disks: t.TempDir(), node: Node{Tree: tree, Name: "n2", Dir: t.TempDir(), Turns: replica.Turns(t.TempDir()), Catalog: catalog, Kinds: map[layout.Kind]Kind{layout.QEMU: {
@@ -53,7 +64,7 @@ func newCluster(t *testing.T) *cluster {
 	c.must(os.MkdirAll(filepath.Join(tree, "nodes/n2/qemu-server"), 0o755))
 	c.save("storage.cfg", "dir: disks\n\tpath "+c.disks+"\n\tcontent images\n")
 	c.save(replica.File, "local: 100-0\n\ttarget n2\n")
-	c.putGuest("n1", "scsi0: "+disk0+"\nscsi1: "+disk1+"\n")
+	c.save("nodes/n1/qemu-server/100.conf", "scsi0: "+disk0+"\nscsi1: "+disk1+"\n")
 	return c
 }
 
@@ -75,6 +86,7 @@ func (c *cluster) putGuest(node, config string) {
 		c.must(os.Remove(path))
 	}
 	c.save("nodes/"+node+"/qemu-server/100.conf", config)
+	guestlist.Write(c, c.node.Tree)
 }
 
 func (c *cluster) path(volume string) string {

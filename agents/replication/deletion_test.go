@@ -15,6 +15,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/fixtures/guestlist"
 )
 
 func TestARunDeletesOnlyTheCopyOfADiskThatIsGone(t *testing.T) {
@@ -67,6 +68,7 @@ func TestOnlyAGuestThatIsStillGoneIsForgotten(t *testing.T) {
 		t.Errorf("a guest that exists has its record: %t, its store: %t; want both", hasRecord, hasStore)
 	}
 	c.must(os.Remove(filepath.Join(c.node.Tree, "nodes/n1/qemu-server/100.conf")))
+	guestlist.Write(c, c.node.Tree)
 	if hasRecord, hasStore := forget(); hasRecord || hasStore {
 		t.Errorf("a deleted guest has its record: %t, its store: %t; want neither", hasRecord, hasStore)
 	}

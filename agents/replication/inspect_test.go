@@ -23,6 +23,7 @@ import (
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/fixtures/mounted"
 )
 
 // checkCopies is one check of the node's agent. It returns the titles of its notifications.
@@ -164,8 +165,9 @@ func TestAStorageThatIsMountedDuringARunFailsIt(t *testing.T) {
 
 // The holder record outlives the guest by a moment, and so also outlives "qm stop".
 func TestActivateWaitsForTheReleaseOfAStoppedGuest(t *testing.T) {
+	tree := mounted.Cluster(t, 2)[1].Dir
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
+		c := newClusterIn(t, tree)
 		c.run('a', disk0, disk1)
 		c.save(holding.Path(100), string(holding.Record{Node: "n1", Kind: layout.QEMU, State: holding.Running}.Format(nil)))
 		activated := make(chan error)
@@ -176,7 +178,7 @@ func TestActivateWaitsForTheReleaseOfAStoppedGuest(t *testing.T) {
 }
 
 func TestActivateStatesTheAgeAndNeedsForceForDamage(t *testing.T) {
-	c := newCluster(t)
+	c := newClusterIn(t, mounted.Cluster(t, 2)[1].Dir)
 	c.run('a', disk0, disk1)
 	c.overwrite(disk1)
 	var said strings.Builder

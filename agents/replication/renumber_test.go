@@ -11,6 +11,7 @@ import (
 	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/fixtures/guestlist"
 )
 
 func TestACopyFollowsItsGuestToAnotherVMID(t *testing.T) {
@@ -25,6 +26,7 @@ func TestACopyFollowsItsGuestToAnotherVMID(t *testing.T) {
 		c.must(os.Rename(filepath.Join(c.node.Tree, old), filepath.Join(c.node.Tree, name)))
 	}
 	c.save("nodes/n1/qemu-server/101.conf", "scsi0: disks:101/vm-101-disk-0.raw\nscsi1: disks:101/vm-101-disk-1.raw\n")
+	guestlist.Write(c, c.node.Tree)
 	c.must(replica.Inherit(t.Context(), c.node.Tree, 101, "n1", left))
 	c.must(os.MkdirAll(c.path("101"), 0o755))
 	c.must(os.Rename(c.path(disk1), c.path("101/vm-101-disk-1.raw"))) // by an attempt that was interrupted

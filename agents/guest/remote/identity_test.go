@@ -8,6 +8,7 @@ import (
 
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
+	"etcpve/fixtures/guestlist"
 )
 
 const someUID = "abcdefghij234567klmn"
@@ -63,6 +64,7 @@ func TestAClusterWithAnOlderNodeTakesNoUID(t *testing.T) {
 func TestAConfigurationCannotBringATakenUID(t *testing.T) {
 	s := newSession(t)
 	s.write(t, "nodes/n1/qemu-server/100.conf", "meta: uid="+someUID+"\n")
+	guestlist.Write(t, s.Tree)
 	if _, err := s.answer(t.Context(), command{Cmd: cmdConfig, Conf: "meta: uid=" + someUID + "\n"}); !strings.Contains(fmt.Sprint(err), "guest 100") {
 		t.Errorf("got %v, want a refusal that names guest 100", err)
 	}

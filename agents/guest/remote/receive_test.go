@@ -20,6 +20,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/draft"
+	"etcpve/fixtures/guestlist"
 	"etcpve/plugins/storage/dir"
 )
 
@@ -28,6 +29,7 @@ import (
 func newSession(t *testing.T) *session {
 	t.Helper()
 	tree := t.TempDir()
+	guestlist.WriteSingleNode(t, tree)
 	for _, dir := range []string{"nodes/n1/qemu-server", "nodes/n1/tasks", "firewall", layout.PowerDir} {
 		must(t, os.MkdirAll(filepath.Join(tree, dir), 0o755))
 	}

@@ -31,6 +31,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/fixtures/guestlist"
 	"etcpve/plugins"
 )
 
@@ -47,6 +48,7 @@ func newSide(t *testing.T, files map[string]string) side {
 			t.Fatal(err)
 		}
 	}
+	guestlist.Write(t, tree)
 	catalog := storage.Catalog{Tree: tree, Node: "n1", Run: host.System{}, Plugins: plugins.Storage(host.System{}, tree), Locks: run}
 	vm := replication.Kind{Job: func(vmid uint32, params map[string]string, log *task.Log) job.Job {
 		return job.Job{Files: conf.Files{Tree: tree, Node: "n1", Kind: layout.QEMU, Locks: run}, Catalog: catalog, VMID: vmid, Params: params, Log: log}
@@ -180,6 +182,7 @@ func TestAStandbyBelongsToOnePair(t *testing.T) {
 		if err := errors.Join(replica.ForgetPair(s.Tree, 100), s.create(t.Context(), somePair)); err != nil {
 			t.Fatal(err)
 		}
+		guestlist.Write(t, s.Tree)
 	}
 	expect(100, somePair, standby)
 	expect(100, "B"+somePair[1:], "")
