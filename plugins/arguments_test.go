@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/loopback"
 )
 
@@ -76,7 +77,7 @@ func parseSection(text string) *storage.Config {
 }
 
 // commandsOf returns the commands with which a storage is activated and gets a volume.
-func commandsOf(t *testing.T, tree string, c *storage.Config) [][]string {
+func commandsOf(t *testing.T, tree pvefs.Tree, c *storage.Config) [][]string {
 	var r recorder
 	p := Storage(&r, tree)[c.Type]
 	_ = p.Activate(t.Context(), c) // these fail where the recorder's answers do not suffice
@@ -106,8 +107,8 @@ func workingSettings(t *testing.T) map[string]string {
 }
 
 func TestEverySettingIsRefusedOrStaysAValue(t *testing.T) {
-	tree, working := t.TempDir(), workingSettings(t)
-	if err := errors.Join(os.MkdirAll(tree+"/priv/storage", 0o700), os.WriteFile(tree+"/priv/storage/tested.pw", nil, 0o600)); err != nil {
+	tree, working := pvefs.At(t.TempDir()), workingSettings(t)
+	if err := errors.Join(os.MkdirAll(tree.Path("priv/storage"), 0o700), os.WriteFile(tree.Path("priv/storage/tested.pw"), nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	for _, variant := range append(definitions.Storage.TypeNames(), "cephfs 1") {

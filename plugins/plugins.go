@@ -6,6 +6,7 @@ import (
 
 	"etcpve/agents/access"
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/plugins/realm/ldap"
 	"etcpve/plugins/realm/openid"
 	"etcpve/plugins/realm/pam"
@@ -25,14 +26,14 @@ import (
 )
 
 // Realms returns the types of realm, by the word in domains.cfg.
-func Realms(run pam.Runner, tree string) access.Realms {
+func Realms(run pam.Runner, tree pvefs.Tree) access.Realms {
 	directory := ldap.Realm{Tree: tree}
 	return access.Realms{"ad": directory, "ldap": directory, "openid": openid.Realm{Tree: tree}, "pam": pam.New(run), "pve": pve.Realm{Tree: tree}}
 }
 
 // Storage returns the types of storage, by the word in storage.cfg. Secrets are
 // below the tree.
-func Storage(run storage.Runner, tree string) map[string]storage.Plugin {
+func Storage(run storage.Runner, tree pvefs.Tree) map[string]storage.Plugin {
 	return map[string]storage.Plugin{
 		"btrfs":       btrfs.New(run),
 		"cephfs":      mount.CephFS(run, tree),
@@ -54,6 +55,6 @@ func Storage(run storage.Runner, tree string) map[string]storage.Plugin {
 }
 
 // ExpectDatastores keeps a node from creating the datastores that storage.cfg had when it started.
-func ExpectDatastores(ctx context.Context, tree, node string) error {
+func ExpectDatastores(ctx context.Context, tree pvefs.Tree, node string) error {
 	return datastore.ExpectExisting(ctx, tree, func(c *storage.Config) bool { return c.OnNode(node) })
 }

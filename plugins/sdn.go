@@ -3,13 +3,14 @@ package plugins
 import (
 	"etcpve/agents/network/sdn/ipam"
 	"etcpve/cfs/format/sdn"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/plugins/dns/powerdns"
 	"etcpve/plugins/ipam/netbox"
 	"etcpve/plugins/ipam/phpipam"
 )
 
 // SDN returns the types of external IPAM and of DNS server, by the word in sdn/ipams.cfg and sdn/dns.cfg.
-func SDN(tree string) ipam.Plugins {
+func SDN(tree pvefs.Tree) ipam.Plugins {
 	return ipam.Plugins{
 		IPAMs: map[string]func(sdn.Server) ipam.Backend{
 			"netbox":  func(s sdn.Server) ipam.Backend { return netbox.New(tree, s) },

@@ -10,7 +10,6 @@ import (
 	"errors"
 	"io/fs"
 	"log/slog"
-	"path/filepath"
 	"sync"
 	"time"
 
@@ -18,15 +17,14 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Options say where an agent works. All are required.
 type Options struct {
-	Tree   string // where the cluster file system is mounted
-	Node   string // the local node
-	Realms Realms // whose directories are checked
+	Tree   pvefs.Tree // where the cluster file system is mounted
+	Node   string     // the local node
+	Realms Realms     // whose directories are checked
 	Log    *slog.Logger
 }
 
@@ -95,11 +93,11 @@ func (a *Agent) Desired(v *view.View, _ string) (Pair, error) {
 		return Pair{Returning: true}, nil
 	}
 	if e1 != nil {
-		return Pair{}, draft.IgnoreMissing(e1)
+		return Pair{}, pvefs.IgnoreMissing(e1)
 	}
 	private, err := parsePrivateKey(privateText)
 	if err != nil || e2 != nil {
-		return Pair{}, errors.Join(err, draft.IgnoreMissing(e2))
+		return Pair{}, errors.Join(err, pvefs.IgnoreMissing(e2))
 	}
 	public, err := parsePublicKey(publicKey, publicText)
 	return Pair{Whole: err == nil && private.PublicKey.Equal(public)}, err
@@ -117,9 +115,9 @@ func (a *Agent) isReturning(v *view.View, hasPrivate bool) bool {
 
 // Observe returns the age of the key, 0 if there is none.
 func (a *Agent) Observe(context.Context, string, Pair) (time.Duration, error) {
-	info, err := treefile.Stat(filepath.Join(a.Tree, publicKey))
+	info, err := a.Tree.Stat(publicKey)
 	if err != nil {
-		return 0, draft.IgnoreMissing(err)
+		return 0, pvefs.IgnoreMissing(err)
 	}
 	return a.now().Sub(info.ModTime()), nil
 }
@@ -139,7 +137,7 @@ func (a *Agent) Plan(pair Pair, age time.Duration) []Replacement {
 
 // currentPlan plans for the files as they are now.
 func (a *Agent) currentPlan(ctx context.Context) ([]Replacement, error) {
-	pair, e1 := a.Desired(view.Dir(a.Tree), publicKey)
+	pair, e1 := a.Desired(view.Of(a.Tree), publicKey)
 	age, e2 := a.Observe(ctx, publicKey, pair)
 	return a.Plan(pair, age), errors.Join(e1, e2)
 }
@@ -190,7 +188,7 @@ func (a *Agent) write(name string, block *pem.Block) error {
 	if err := pem.Encode(&text, block); err != nil {
 		return err
 	}
-	return draft.Save(filepath.Join(a.Tree, name), text.Bytes(), 0o600)
+	return a.Tree.Save(name, text.Bytes())
 }
 
 // Report has the key looked at again when it is due.

@@ -4,20 +4,19 @@ import (
 	"context"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"sync"
 	"testing"
 	"time"
 
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // newAgents returns agents of two nodes that share a tree, and who knows its callers.
 func newAgents(t *testing.T) (*Agent, *Agent, *Authenticator) {
 	t.Helper()
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	for _, dir := range []string{"nodes/n1", "nodes/n2", "priv/lock"} {
-		if err := os.MkdirAll(filepath.Join(tree, dir), 0o755); err != nil {
+		if err := os.MkdirAll(tree.Path(dir), 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -27,7 +26,7 @@ func newAgents(t *testing.T) (*Agent, *Agent, *Authenticator) {
 
 func read(t *testing.T, a *Agent, name string) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(a.Tree, name))
+	text, err := os.ReadFile(a.Tree.Path(name))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +47,7 @@ func see(t *testing.T, a *Agent) []Replacement {
 func age(t *testing.T, a *Agent, name string, by time.Duration) {
 	t.Helper()
 	then := time.Now().Add(-by)
-	if err := os.Chtimes(filepath.Join(a.Tree, name), then, then); err != nil {
+	if err := os.Chtimes(a.Tree.Path(name), then, then); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -121,7 +120,7 @@ func TestAnInterruptedReplacementIsDoneAgain(t *testing.T) {
 	if err := a.replace(); err != nil {
 		t.Fatal(err)
 	}
-	if err := draft.Save(filepath.Join(a.Tree, privateKey), []byte(private), 0o600); err != nil {
+	if err := a.Tree.Save(privateKey, []byte(private)); err != nil {
 		t.Fatal(err)
 	}
 	ticket, err := who.Ticket("root@pam")

@@ -11,6 +11,7 @@ import (
 	"etcpve/agents/kit/reading"
 	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/user"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Times that tickets are good for.
@@ -25,7 +26,7 @@ const (
 
 // An Authenticator finds out who a caller is, by the files of a tree.
 type Authenticator struct {
-	tree string
+	tree pvefs.Tree
 	now  func() time.Time
 
 	users   userFiles
@@ -36,7 +37,7 @@ type Authenticator struct {
 }
 
 // NewAuthenticator returns an authenticator for a tree.
-func NewAuthenticator(tree string) *Authenticator {
+func NewAuthenticator(tree pvefs.Tree) *Authenticator {
 	a := &Authenticator{tree: tree, now: time.Now}
 	a.users.files.Parse = func(_ string, text []byte) *string { content := string(text); return &content }
 	a.secrets.Parse = func(_ string, text []byte) string { return string(text) }

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // The vectors were made with a key that openssl made, by
@@ -52,7 +52,7 @@ token:old@pve!ci:0:0:
 // newTree returns an authenticator for a tree of these files, at the time of the vectors.
 func newTree(t *testing.T, files map[string]string) *Authenticator {
 	t.Helper()
-	a := NewAuthenticator(t.TempDir())
+	a := NewAuthenticator(pvefs.At(t.TempDir()))
 	a.now = func() time.Time { return time.Unix(vectorTime, 0) }
 	put(t, a, "user.cfg", people)
 	for name, content := range files {
@@ -63,14 +63,13 @@ func newTree(t *testing.T, files map[string]string) *Authenticator {
 
 func put(t *testing.T, a *Authenticator, name, content string) {
 	t.Helper()
-	path := filepath.Join(a.tree, name)
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+	if err := os.MkdirAll(a.tree.Path(filepath.Dir(name)), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := draft.Save(path, []byte(content), 0o600); err != nil {
+	if err := a.tree.Save(name, []byte(content)); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Chtimes(path, a.now(), a.now()); err != nil {
+	if err := os.Chtimes(a.tree.Path(name), a.now(), a.now()); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -188,7 +187,7 @@ func TestOpenSSLUnderstandsOurTickets(t *testing.T) {
 	}
 	put(t, a, "signature", string(sum))
 	cmd := exec.CommandContext(context.Background(), "openssl", "dgst", "-sha1", "-verify", "authkey.pub", "-signature", "signature")
-	cmd.Dir = a.tree
+	cmd.Dir = a.tree.Dir()
 	cmd.Stdin = strings.NewReader("PVEVNC:6A000000:ann@pve!ci:/vms/100:5901")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)

@@ -6,12 +6,9 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
-
-	"etcpve/cfs/layout/treefile"
 )
 
 // CSRFToken returns what a browser has to show beside the user's ticket when it
@@ -38,7 +35,7 @@ func (a *Authenticator) VerifyCSRFToken(name, token string) error {
 
 // csrf returns the token of a user for a time.
 func (a *Authenticator) csrf(name, stamp string) (string, error) {
-	key, err := treefile.ReadFile(filepath.Join(a.tree, formKey))
+	key, err := a.tree.ReadFile(formKey)
 	if err != nil {
 		return "", err
 	}

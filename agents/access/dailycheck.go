@@ -52,7 +52,7 @@ func (c dailyCheck) checkDue(ctx context.Context, states map[string]checkState) 
 		if !isDirectory || !isDue || config.Err != nil {
 			continue
 		}
-		isMine, err := reconcile.IsFirstNode(view.Dir(c.Tree), c.Node, nil)
+		isMine, err := reconcile.IsFirstNode(view.Of(c.Tree), c.Node, nil)
 		if err != nil {
 			return err
 		}

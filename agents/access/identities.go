@@ -2,28 +2,21 @@ package access
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"strings"
 
 	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
-const (
-	identitiesFile   = "priv/realm-identities"
-	identitiesFormat = 1
-)
+var identitiesRecord = pvefs.Record[Identities]{Name: "priv/realm-identities", Format: 1, Remedy: "delete it and sync again", OmitsNewline: true}
 
 // Identities say which entries of their directories the synced users and groups are. They are kept
 // apart from user.cfg, so that no version of that file gives a name to another entry.
 type Identities struct {
-	Format int                        `json:"format"`
 	Realms map[string]RealmIdentities `json:"realms"`
 }
 
@@ -77,26 +70,8 @@ func IdentityKey(o kept.Object, realm string) string {
 	return string(o)
 }
 
-func parseIdentities(content []byte) (all Identities, _ error) {
-	if len(content) > 0 {
-		if err := json.Unmarshal(content, &all); err != nil {
-			return Identities{}, fmt.Errorf("%s is damaged; delete it and sync again: %w", identitiesFile, err)
-		}
-	}
-	if all.Format > identitiesFormat {
-		return Identities{}, fmt.Errorf("%s was written by a newer release", identitiesFile)
-	}
-	return all, nil
-}
-
 // ReadIdentities returns those of a tree.
-func ReadIdentities(tree string) (Identities, error) {
-	content, err := treefile.ReadFile(filepath.Join(tree, identitiesFile))
-	if err := draft.IgnoreMissing(err); err != nil {
-		return Identities{}, err
-	}
-	return parseIdentities(content)
-}
+func ReadIdentities(tree pvefs.Tree) (Identities, error) { return identitiesRecord.Read(tree) }
 
 // Realm returns a copy of one realm's identities, whose maps may be written.
 func (all Identities) Realm(id string) RealmIdentities {
@@ -107,37 +82,28 @@ func (all Identities) Realm(id string) RealmIdentities {
 }
 
 // EditIdentities changes those of one realm. They count against no user's limits.
-func EditIdentities(ctx context.Context, tree, realm string, change func(*RealmIdentities) error) error {
-	path := filepath.Join(tree, identitiesFile)
-	if err := treefile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return err
-	}
-	return draft.Edit(draft.WithoutChecks(ctx), path, 0o600, func(old []byte) ([]byte, error) {
-		all, err := parseIdentities(old)
-		if err != nil {
-			return nil, err
-		}
+func EditIdentities(ctx context.Context, tree pvefs.Tree, realm string, change func(*RealmIdentities) error) error {
+	return identitiesRecord.Edit(pvefs.WithoutChecks(ctx), tree, func(all *Identities) error {
 		r := all.Realm(realm)
 		if err := change(&r); err != nil {
-			return nil, err
+			return err
 		}
 		if all.Realms == nil {
 			all.Realms = map[string]RealmIdentities{}
 		}
-		all.Format, all.Realms[realm] = identitiesFormat, r
+		all.Realms[realm] = r
 		return all.fit(tree)
 	})
 }
 
-// fit returns the content of the file. If that is too large, it forgets the names that user.cfg no longer has.
-func (all Identities) fit(tree string) ([]byte, error) {
-	content, err := json.Marshal(all)
-	if err != nil || len(content) <= layout.MaxFile {
-		return content, err
+// fit forgets the names that user.cfg no longer has, if the file would be too large.
+func (all Identities) fit(tree pvefs.Tree) error {
+	if len(identitiesRecord.Encode(all)) <= layout.MaxFile {
+		return nil
 	}
-	users, err := treefile.ReadFile(filepath.Join(tree, user.File))
+	users, err := tree.ReadFile(user.File)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defined := kept.Defined(user.File, string(users))
 	for realm, r := range all.Realms {
@@ -148,7 +114,7 @@ func (all Identities) fit(tree string) ([]byte, error) {
 		maps.DeleteFunc(r.UUIDs, func(key, _ string) bool { return !isDefined[key] })
 		maps.DeleteFunc(r.Blocked, func(key string, _ Block) bool { return !isDefined[key] })
 	}
-	return json.Marshal(all)
+	return nil
 }
 
 // blockedGroups returns a record for each, as if a new group had replaced it: its ACL entries then

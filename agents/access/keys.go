@@ -6,10 +6,9 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
-	"path/filepath"
 	"time"
 
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // The files of the key that signs tickets, and of the one that protects forms.
@@ -28,15 +27,14 @@ type parsedKey struct {
 
 // readPublicKey returns a key and, for the old one, when it was replaced.
 func (a *Authenticator) readPublicKey(name string) (key *rsa.PublicKey, replaced time.Time, err error) {
-	path := filepath.Join(a.tree, name)
 	if name == oldPublicKey {
-		info, err := treefile.Stat(path)
+		info, err := a.tree.Stat(name)
 		if err != nil {
 			return nil, replaced, err
 		}
 		replaced = info.ModTime()
 	}
-	parsed, err := a.publicKeys.Read(path)
+	parsed, err := a.publicKeys.Read(a.tree, name)
 	return parsed.key, replaced, cmp.Or(err, parsed.err)
 }
 
@@ -56,8 +54,8 @@ func parsePublicKey(name string, text []byte) (*rsa.PublicKey, error) {
 	return public, nil
 }
 
-func readPrivateKey(tree string) (*rsa.PrivateKey, error) {
-	text, err := treefile.ReadFile(filepath.Join(tree, privateKey))
+func readPrivateKey(tree pvefs.Tree) (*rsa.PrivateKey, error) {
+	text, err := tree.ReadFile(privateKey)
 	if err != nil {
 		return nil, err
 	}

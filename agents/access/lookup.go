@@ -11,6 +11,7 @@ import (
 	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // searchKey identifies the settings that decide which users a search finds. A user whom other
@@ -32,8 +33,8 @@ func (f Findings) foundBy(r RealmConfig) []string {
 }
 
 // usersOf returns the sorted names of a realm's users in user.cfg.
-func usersOf(tree, realm string) (names []string, err error) {
-	content, err := view.Dir(tree).Text(user.File)
+func usersOf(tree pvefs.Tree, realm string) (names []string, err error) {
+	content, err := view.Of(tree).Text(user.File)
 	for id := range user.Parse(content).Users {
 		if name, ok := strings.CutSuffix(id, "@"+realm); ok {
 			names = append(names, name)
@@ -45,7 +46,7 @@ func usersOf(tree, realm string) (names []string, err error) {
 
 // CheckUsers searches a directory for each user of its realm. It blocks those who have left it or are
 // disabled there, unblocks those who are back, and returns a line for each change. If a search fails, nothing changes.
-func CheckUsers(ctx context.Context, tree string, d Directory, realm RealmConfig) (changes []string, err error) {
+func CheckUsers(ctx context.Context, tree pvefs.Tree, d Directory, realm RealmConfig) (changes []string, err error) {
 	names, err := usersOf(tree, realm.ID)
 	if err != nil {
 		return nil, err
@@ -111,7 +112,7 @@ func (r RealmIdentities) setBlock(realm, name string, block Block) string {
 }
 
 // noteFound adds users to those whom a realm's search has found, and forgets those who have left user.cfg.
-func noteFound(ctx context.Context, tree string, realm RealmConfig, found []string) error {
+func noteFound(ctx context.Context, tree pvefs.Tree, realm RealmConfig, found []string) error {
 	users, err := usersOf(tree, realm.ID)
 	if err != nil {
 		return err
@@ -126,7 +127,7 @@ func noteFound(ctx context.Context, tree string, realm RealmConfig, found []stri
 }
 
 // noteLogin looks a user up who has logged in before any check has found them, so that the next check can miss them.
-func noteLogin(ctx context.Context, tree string, d Directory, realm RealmConfig, name string) error {
+func noteLogin(ctx context.Context, tree pvefs.Tree, d Directory, realm RealmConfig, name string) error {
 	findings, err := ReadFindings(tree, realm.ID)
 	if err != nil {
 		return err

@@ -7,12 +7,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
-
-	"etcpve/cfs/layout/treefile"
 )
 
 // A Provider is a realm whose users show who they are on pages of somebody else's.
@@ -90,7 +87,7 @@ func (a *Authenticator) visit(state, token, redirect string) (Visit, error) {
 
 // derive returns a secret that only nodes of the cluster know, for some words.
 func (a *Authenticator) derive(words ...string) (string, error) {
-	key, err := treefile.ReadFile(filepath.Join(a.tree, formKey))
+	key, err := a.tree.ReadFile(formKey)
 	if err != nil {
 		return "", err
 	}

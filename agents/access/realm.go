@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -19,7 +18,7 @@ import (
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Realm knows the passwords of its users. Their names come without the realm.
@@ -79,8 +78,8 @@ type RealmConfig struct {
 
 // ReadRealms returns the realms of a tree, sorted. The realms pam and pve are
 // always there.
-func ReadRealms(tree string) ([]RealmConfig, error) {
-	content, err := treefile.ReadFile(filepath.Join(tree, RealmFile))
+func ReadRealms(tree pvefs.Tree) ([]RealmConfig, error) {
+	content, err := tree.ReadFile(RealmFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -105,11 +104,11 @@ func ReadRealms(tree string) ([]RealmConfig, error) {
 }
 
 // ReadInherited sets IsInherited.
-func (r *RealmConfig) ReadInherited(tree string) error {
+func (r *RealmConfig) ReadInherited(tree pvefs.Tree) error {
 	if realmtls.MissingOptions(r.Type, r.Values) == "" {
 		return nil
 	}
-	list, err := view.Dir(tree).Inherited()
+	list, err := view.Of(tree).Inherited()
 	r.IsInherited = list.Has(inherited.UnverifiedRealm, r.ID)
 	return err
 }
@@ -136,7 +135,7 @@ func readRealm(s section.Parsed) RealmConfig {
 
 // RealmOf returns the realm of a user, with its configuration, and the user's
 // name in it.
-func (r Realms) RealmOf(tree, id string) (realm Realm, config RealmConfig, name string, err error) {
+func (r Realms) RealmOf(tree pvefs.Tree, id string) (realm Realm, config RealmConfig, name string, err error) {
 	name, realmName, found := strings.CutLast(id, "@")
 	if !found {
 		return nil, config, "", fmt.Errorf("'%s' is not a valid user ID: expected name@realm", id)
@@ -146,7 +145,7 @@ func (r Realms) RealmOf(tree, id string) (realm Realm, config RealmConfig, name 
 }
 
 // Named returns the realm of a name, with its configuration.
-func (r Realms) Named(tree, id string) (realm Realm, config RealmConfig, err error) {
+func (r Realms) Named(tree pvefs.Tree, id string) (realm Realm, config RealmConfig, err error) {
 	all, err := ReadRealms(tree)
 	if err != nil {
 		return nil, config, err

@@ -5,13 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"path/filepath"
 
 	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // parsedRevocations are what kept.RevokedFile comes to.
@@ -21,7 +19,7 @@ type parsedRevocations struct {
 }
 
 func (a *Authenticator) readRevocations() (*kept.Revocations, error) {
-	parsed, err := a.revocations.Read(filepath.Join(a.tree, kept.RevokedFile))
+	parsed, err := a.revocations.Read(a.tree, kept.RevokedFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return &kept.Revocations{}, nil
 	}
@@ -46,7 +44,7 @@ func (a *Authenticator) refuseRevoked(s kept.Secret) error {
 
 // refuseRevokedPassword is refuseRevoked for the password of a user of the realm pve.
 func (a *Authenticator) refuseRevokedPassword(name string) error {
-	content, err := view.Dir(a.tree).Text(user.ShadowFile)
+	content, err := view.Of(a.tree).Text(user.ShadowFile)
 	if err != nil {
 		return err
 	}
@@ -55,18 +53,18 @@ func (a *Authenticator) refuseRevokedPassword(name string) error {
 }
 
 // editRevocations changes them. They count against no user's limits.
-func editRevocations(ctx context.Context, tree string, change func(*kept.Revocations)) error {
-	if err := treefile.MkdirAll(filepath.Join(tree, kept.Dir), 0o700); err != nil {
+func editRevocations(ctx context.Context, tree pvefs.Tree, change func(*kept.Revocations)) error {
+	if err := tree.MkdirAll(kept.Dir); err != nil {
 		return err
 	}
-	return draft.Edit(draft.WithoutChecks(ctx), filepath.Join(tree, kept.RevokedFile), 0o600, func(content string) (string, error) {
+	return tree.Edit(pvefs.WithoutChecks(ctx), kept.RevokedFile, func(content string) (string, error) {
 		return kept.EditRevocations(content, change)
 	})
 }
 
-func secretsOf(tree string, account kept.Object) (all []kept.Secret, err error) {
+func secretsOf(tree pvefs.Tree, account kept.Object) (all []kept.Secret, err error) {
 	all = kept.NewVault(func(file string) string {
-		content, failure := view.Dir(tree).Text(file)
+		content, failure := view.Of(tree).Text(file)
 		err = errors.Join(err, failure)
 		return content
 	}).Of(account)
@@ -75,7 +73,7 @@ func secretsOf(tree string, account kept.Object) (all []kept.Secret, err error) 
 
 // Revoking makes a change, and revokes the secrets of a user or token that it has removed or replaced.
 // No old copy of the files brings them back.
-func Revoking(ctx context.Context, tree string, account kept.Object, change func() error) error {
+func Revoking(ctx context.Context, tree pvefs.Tree, account kept.Object, change func() error) error {
 	before, err := secretsOf(tree, account)
 	if err != nil {
 		return err

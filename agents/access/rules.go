@@ -3,7 +3,6 @@ package access
 import (
 	"errors"
 	"io/fs"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"etcpve/agents/kit/reading"
 	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/user"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // userFiles are user.cfg, the records of what was deleted from it, and the identities of what was synced.
@@ -38,11 +38,11 @@ type userTexts struct{ usersText, recordsText, identitiesText *string }
 
 // read returns what the files say at one moment. The other two are written before the user.cfg that
 // needs them, so they are read after it.
-func (u *userFiles) read(tree string) (*accounts, error) {
+func (u *userFiles) read(tree pvefs.Tree) (*accounts, error) {
 	users, err := u.text(tree, user.File)
 	for err == nil {
 		records, e1 := u.text(tree, kept.AccessFile)
-		identities, e2 := u.text(tree, identitiesFile)
+		identities, e2 := u.text(tree, identitiesRecord.Name)
 		texts := userTexts{users, records, identities}
 		if last := u.cached(texts); last != nil && e1 == nil && e2 == nil {
 			return last, nil
@@ -56,8 +56,8 @@ func (u *userFiles) read(tree string) (*accounts, error) {
 	return nil, err
 }
 
-func (u *userFiles) text(tree, name string) (*string, error) {
-	content, err := u.files.Read(filepath.Join(tree, name))
+func (u *userFiles) text(tree pvefs.Tree, name string) (*string, error) {
+	content, err := u.files.Read(tree, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -90,7 +90,7 @@ func (t userTexts) parse() (a *accounts, err error) {
 		return nil, err
 	}
 	users := orEmpty(t.usersText)
-	a.identities, a.identitiesErr = parseIdentities([]byte(orEmpty(t.identitiesText)))
+	a.identities, a.identitiesErr = identitiesRecord.Parse([]byte(orEmpty(t.identitiesText)))
 	void := kept.Records{List: slices.Concat(a.records.List, a.identities.blockedGroups(users))}
 	a.Effective = void.Apply(users)
 	for o := range a.records.Open() {
@@ -148,7 +148,7 @@ func (a *Authenticator) RightsOf(c Caller) (method.Rights, error) {
 
 // RightsIn is RightsOf for another content of user.cfg and of the records of deleted objects.
 func (a *Authenticator) RightsIn(c Caller, users string, deleted []byte) (method.Rights, error) {
-	identities, err := a.users.text(a.tree, identitiesFile)
+	identities, err := a.users.text(a.tree, identitiesRecord.Name)
 	if err != nil {
 		return nil, err
 	}

@@ -4,13 +4,11 @@ import (
 	"crypto/hmac"
 	"encoding/hex"
 	"fmt"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
 
 	"etcpve/cfs/format/lazyregexp"
-	"etcpve/cfs/layout/treefile"
 )
 
 // spicePrefix begins the tickets by which SPICE clients reach a VM. They stand where
@@ -58,7 +56,7 @@ func (a *Authenticator) VerifySpiceTicket(ticket string) (SpiceServer, error) {
 
 // spiceMark is what only nodes of the cluster can write behind a ticket.
 func (a *Authenticator) spiceMark(text string) (string, error) {
-	key, err := treefile.ReadFile(filepath.Join(a.tree, formKey))
+	key, err := a.tree.ReadFile(formKey)
 	if err != nil {
 		return "", err
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io/fs"
 	"net/url"
-	"path/filepath"
 	"strings"
 
 	"etcpve/cfs/format/kept"
@@ -41,7 +40,7 @@ func (a *Authenticator) verifySecret(value string) (Caller, error) {
 	if !found {
 		return Caller{}, errNoTokenID
 	}
-	secrets, err := a.secrets.Read(filepath.Join(a.tree, user.TokenFile))
+	secrets, err := a.secrets.Read(a.tree, user.TokenFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return Caller{}, err
 	}

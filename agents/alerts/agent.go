@@ -49,7 +49,7 @@ type Agent struct {
 
 // New prepares an agent.
 func New(o Options) *Agent {
-	a := &Agent{Options: o, view: view.Dir(o.Tree), courier: notify.NewCourier(o.Notify, o.Log), heartbeats: newHeartbeats(o.Notify.Ping, o.Log), failing: map[string]bool{}}
+	a := &Agent{Options: o, view: view.Of(o.Tree), courier: notify.NewCourier(o.Notify, o.Log), heartbeats: newHeartbeats(o.Notify.Ping, o.Log), failing: map[string]bool{}}
 	a.boot = &checks.BootCheck{Node: o.Node, File: filepath.Join(o.StateDir, "boot.json"), BootID: host.Proc.BootID, WasReported: a.wasReportedOffline}
 	own := []checks.Check{{Name: "notifications", Look: a.undelivered}, {Name: "last shutdown", Look: a.boot.Look}}
 	a.checks = newScheduler(append(checks.All(o.Options), own...), o.Node, o.Log)

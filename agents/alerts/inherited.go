@@ -3,7 +3,6 @@ package alerts
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -12,11 +11,11 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/unsafedefault"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // inheritedMethods list and settle the objects that keep an unsafe default.
-func inheritedMethods(tree string) []method.Method {
+func inheritedMethods(tree pvefs.Tree) []method.Method {
 	var kinds []string
 	for _, d := range unsafedefault.Table {
 		if !d.Always {
@@ -26,7 +25,7 @@ func inheritedMethods(tree string) []method.Method {
 	return []method.Method{
 		{At: "GET /etcpve/inherited", Tool: "etcpve inherited", Text: "List the objects that rely on an unsafe default, with the command that settles each.",
 			Needs: method.On("/", "Sys.Audit"), Columns: "kind object remedy",
-			Do: func(context.Context, *method.Call) (any, error) { return listInherited(view.Dir(tree)) }},
+			Do: func(context.Context, *method.Call) (any, error) { return listInherited(view.Of(tree)) }},
 		{At: "DELETE /etcpve/inherited", Tool: "etcpve settle <kind> <object>", Text: "Give the safe default to objects that have kept an old one since an upgrade or takeover.",
 			Needs: method.On("/", "Sys.Modify"),
 			Keys: schema.Keys{
@@ -53,8 +52,8 @@ func listInherited(tree *view.View) ([]method.Record, error) {
 }
 
 // settle removes an entry from the list, or all of its kind if it has no object.
-func settle(ctx context.Context, tree string, asked inherited.Entry) error {
-	list, err := view.Dir(tree).Inherited()
+func settle(ctx context.Context, tree pvefs.Tree, asked inherited.Entry) error {
+	list, err := view.Of(tree).Inherited()
 	if err != nil {
 		return err
 	}
@@ -62,7 +61,7 @@ func settle(ctx context.Context, tree string, asked inherited.Entry) error {
 		return fmt.Errorf("the safe default '%s' takes effect only when all online nodes are upgraded", asked.Kind)
 	}
 	isAsked := func(e inherited.Entry) bool { return e == asked || e.Kind == asked.Kind && asked.Object == "" }
-	return draft.Edit(ctx, filepath.Join(tree, inherited.File), 0o600, func(old string) (string, error) {
+	return tree.Edit(ctx, inherited.File, func(old string) (string, error) {
 		entries, err := inherited.Parse(old)
 		if err != nil {
 			return "", err

@@ -12,10 +12,11 @@ import (
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Table returns the methods for the list of problems, for unsafe defaults and for alerts.cfg. Proxmox VE has none of them.
-func Table(tree string) []method.Method {
+func Table(tree pvefs.Tree) []method.Method {
 	audit, modify := method.On("/", "Sys.Audit"), method.On("/", "Sys.Modify")
 	list := func(_ context.Context, c *method.Call) (any, error) { return visibleProblems(tree, c) }
 	return method.Table(schema.Keys{"id": schema.Named("pve-configid").Must().Help("The ID of this configuration entry.")}, slices.Concat(
@@ -31,7 +32,7 @@ func Table(tree string) []method.Method {
 }
 
 // sectionMethods are the methods for one type of section.
-func sectionMethods(tree, kind, noun, columns string, read []method.Need, builtin []section.Parsed) []method.Method {
+func sectionMethods(tree pvefs.Tree, kind, noun, columns string, read []method.Need, builtin []section.Parsed) []method.Method {
 	k := collection.Collection{Tree: tree, File: definitions.AlertsFile, Of: definitions.Alerts, Kind: kind, ID: "id", Noun: noun, Absent: http.StatusNotFound, Builtin: builtin}
 	at, modify := " /etcpve/alerts/"+kind+"s", method.On("/", "Sys.Modify")
 	markBuiltin := func(r method.Record) {
@@ -50,7 +51,7 @@ func sectionMethods(tree, kind, noun, columns string, read []method.Need, builti
 	}
 }
 
-func visibleProblems(tree string, c *method.Call) ([]method.Record, error) {
+func visibleProblems(tree pvefs.Tree, c *method.Call) ([]method.Record, error) {
 	problems, err := problem.Read(tree)
 	all := []method.Record{}
 	for _, p := range problems {
@@ -87,7 +88,7 @@ func maySee(c *method.Call, p problem.Problem) bool {
 }
 
 // Gauges calls add for each value that Prometheus gets. Labels alternate between name and value.
-func Gauges(tree string, add func(name, help string, value int64, labels ...string)) {
+func Gauges(tree pvefs.Tree, add func(name, help string, value int64, labels ...string)) {
 	problems, err := problem.Read(tree)
 	if err != nil {
 		return // a missing series is not read as "no problems"

@@ -4,13 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"testing"
 
 	"etcpve/agents/alerts/problem"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // onePath grants all privileges on one path.
@@ -26,9 +26,9 @@ func (p onePath) Check(_ method.Caller, path string, _ ...string) error {
 func (p onePath) CheckAny(c method.Caller, path string, _ ...string) error { return p.Check(c, path) }
 
 func TestTheListHasWhatTheCallerMayAudit(t *testing.T) {
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	members := `{"nodename":"n1","cluster":{"name":"c","quorate":1},"nodelist":{"n1":{"online":1},"n2":{"online":1},"n3":{"online":0},"n4":{"online":1},"n5":{"online":1}}}`
-	err := errors.Join(os.WriteFile(filepath.Join(tree, ".members"), []byte(members), 0o600), os.Mkdir(filepath.Join(tree, ".status"), 0o755))
+	err := errors.Join(os.WriteFile(tree.Path(".members"), []byte(members), 0o600), os.Mkdir(tree.Path(".status"), 0o755))
 	entry := func(state problem.State, p problem.Problem) problem.Entry {
 		p.Severity = problem.Error
 		return problem.Entry{Problem: p, State: state}
@@ -40,7 +40,7 @@ func TestTheListHasWhatTheCallerMayAudit(t *testing.T) {
 		"n3": {entry(problem.Active, ofGuest(problem.GuestCrashed, "n3", 102).Problem)},
 		"n5": {entry(problem.Waiting, problem.Problem{Condition: problem.HAUnprotected, Object: "quorum"})},
 	} {
-		err = errors.Join(err, os.MkdirAll(filepath.Join(tree, ".status/nodes", node), 0o755), reconcile.Publisher{Tree: tree, Node: node}.Publish(problem.EntriesReport(node, entries, nil), nil))
+		err = errors.Join(err, os.MkdirAll(tree.Path(".status/nodes", node), 0o755), reconcile.Publisher{Tree: tree, Node: node}.Publish(problem.EntriesReport(node, entries, nil), nil))
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -26,7 +26,6 @@ import (
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/render"
-	"etcpve/cfs/layout/treefile"
 )
 
 // unfinished ends the names of archives that are being written. No list shows them.
@@ -292,7 +291,7 @@ func (b Backups) expand(ctx context.Context, template string, j job.Job) (string
 		return "", err
 	}
 	cluster := "standalone node"
-	if text, err := treefile.ReadFile(filepath.Join(b.Tree, "corosync.conf")); err == nil {
+	if text, err := b.Tree.ReadFile("corosync.conf"); err == nil {
 		if root, err := corosync.Parse(string(text)); err == nil {
 			d, _ := corosync.Define(root) // it has the name, whatever else is wrong
 			cluster = cmp.Or(d.Cluster, cluster)

@@ -37,6 +37,7 @@ import (
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Task is the type of a run, as Proxmox VE calls it.
@@ -62,12 +63,13 @@ type Kind struct {
 // Backups are those of a node. All is required but Defaults, Logs, Hung and Tell; Trials and Tried are
 // for backups that are to be tried.
 type Backups struct {
-	Tree, Node string
-	Catalog    storage.Catalog
-	Kinds      map[layout.Kind]Kind
-	Defaults   string // file with the node's own settings, as /etc/vzdump.conf
-	Logs       string // directory with the log of each guest's last backup, as /var/log/vzdump
-	Lock       string // file that lets one run do its work at a time
+	Tree     pvefs.Tree
+	Node     string
+	Catalog  storage.Catalog
+	Kinds    map[layout.Kind]Kind
+	Defaults string // file with the node's own settings, as /etc/vzdump.conf
+	Logs     string // directory with the log of each guest's last backup, as /var/log/vzdump
+	Lock     string // file that lets one run do its work at a time
 
 	// Hung names a storage that this run has used and that does not answer, without waiting. It may be nil.
 	Hung func() error
@@ -347,7 +349,7 @@ func (b Backups) backUp(ctx context.Context, o options, j job.Job, kind Kind, be
 
 // managedByHA reports whether HA would start a guest again that a backup has stopped.
 func (b Backups) managedByHA(j job.Job) bool {
-	services, _ := view.Dir(b.Tree).HA() // none without HA
+	services, _ := view.Of(b.Tree).HA() // none without HA
 	return services.Managed(resources.ID(j.Kind, j.VMID))
 }
 

@@ -23,7 +23,8 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
+	"etcpve/cfs/layout/statefile"
 	"etcpve/fixtures/await"
 	"etcpve/fixtures/guestlist"
 	"etcpve/plugins/storage/dir"
@@ -48,7 +49,7 @@ func (runningGuest) Running(context.Context, uint32) (bool, error) { return true
 
 func newScene(t *testing.T) *scene {
 	s := &scene{T: t, dir: t.TempDir()}
-	tree := s.at("tree")
+	tree := pvefs.At(s.at("tree"))
 	s.put("tree/.members", `{"nodename":"n1","version":0}`)
 	s.put("tree/storage.cfg", "dir: local\n\tpath "+s.at("local")+"\n\tcontent backup\n\ndir: nas\n\tpath "+s.at("nas")+"\n\tcontent backup\n\tdisable 1\n")
 	for _, vmid := range []string{"100", "101", "102"} {
@@ -117,9 +118,9 @@ func (s *scene) put(name, text string) {
 	// A child of a parallel test would inherit the open file, and a script could not run ("text file busy").
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
-	s.must(draft.Save(s.at(name), []byte(text), 0o755))
+	s.must(statefile.WriteUnsynced(s.at(name), []byte(text), 0o755))
 	if strings.HasPrefix(name, "tree/nodes/") {
-		guestlist.Write(s.T, s.at("tree"))
+		guestlist.Write(s.T, pvefs.At(s.at("tree")))
 	}
 }
 

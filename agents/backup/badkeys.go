@@ -3,11 +3,12 @@ package backup
 import (
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // BadKeys names one unknown key, part or value of each section that has any, by the ID of the section.
-func BadKeys(tree, file string, d *section.Definition) (map[string]string, error) {
-	text, err := view.Dir(tree).Text(file)
+func BadKeys(tree pvefs.Tree, file string, d *section.Definition) (map[string]string, error) {
+	text, err := view.Of(tree).Text(file)
 	keys := map[string]string{}
 	parsed := section.Parse(d, file, text, true)
 	for _, s := range parsed.Sections {

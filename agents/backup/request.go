@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -16,7 +15,7 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Cluster is what jobs choose their guests from.
@@ -26,8 +25,8 @@ type Cluster struct {
 }
 
 // Look reads the guests and pools of the cluster whose file system is at tree.
-func Look(tree string) (c Cluster, err error) {
-	text, err := treefile.ReadFile(filepath.Join(tree, user.File))
+func Look(tree pvefs.Tree) (c Cluster, err error) {
+	text, err := tree.ReadFile(user.File)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return c, err
 	}

@@ -20,7 +20,7 @@ import (
 	"etcpve/cfs/format/contenttype"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Jobs describes the backup jobs of jobs.cfg and vzdump.cron to the scheduler.
@@ -67,7 +67,7 @@ const cronLink = "/etc/cron.d/vzdump"
 func (b Backups) runByCron(j jobs.Job) bool {
 	target, _ := os.Readlink(cronLink)
 	_, err := exec.LookPath("cron")
-	return j.IsInOtherFile && target == filepath.Join(b.Tree, backupcron.File) && err == nil
+	return j.IsInOtherFile && target == b.Tree.Path(backupcron.File) && err == nil
 }
 
 // jobRequest returns this node's part of a job, nil if it has none. A job whose guests cannot be
@@ -129,7 +129,7 @@ func (b Backups) jobProblems(all []jobs.Job) map[string]error {
 // checkJob activates nothing and does not look into a dumpdir, which may hang or be mounted only for the run.
 func (b Backups) checkJob(cluster Cluster, job map[string]string) error {
 	if node := job["node"]; node != "" && node != b.Node {
-		if _, err := treefile.Stat(filepath.Join(b.Tree, "nodes", node)); errors.Is(err, os.ErrNotExist) {
+		if _, err := b.Tree.Stat(filepath.Join("nodes", node)); errors.Is(err, os.ErrNotExist) {
 			return fmt.Errorf("node '%s' does not exist", node)
 		}
 		return nil
@@ -183,7 +183,7 @@ func jobWarnings(all []jobs.Job) (lines []reconcile.Line) {
 const mostNamed = 500
 
 // remarks name the guests of the cluster that no job backs up.
-func remarks(tree string, all []jobs.Job) ([]reconcile.Line, error) {
+func remarks(tree pvefs.Tree, all []jobs.Job) ([]reconcile.Line, error) {
 	c, err := Look(tree)
 	if err != nil {
 		return nil, err

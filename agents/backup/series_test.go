@@ -117,7 +117,7 @@ func TestAGuestThatIsRemovedDuringItsBackupIsNotLockedInTheTrash(t *testing.T) {
 	g := layout.Guest{VMID: 100, Node: "n1", Kind: layout.LXC}
 	e, err := trash.Dir(t.Context(), s.Tree).Keep(g, []byte("hostname: web\nlock: backup\n"), trash.Author{Name: "root@pam", Time: time.Now()})
 	s.must(err)
-	s.must(os.Remove(filepath.Join(s.Tree, g.Path())))
+	s.must(os.Remove(s.Tree.Path(g.Path())))
 	s.must(unlock(t.Context(), s.Kinds[layout.LXC].Job(100, nil, &task.Log{})))
 	if got := strings.Fields(s.read("tree/" + e.ConfigPath())); !slices.Equal(got, []string{"hostname:", "web"}) {
 		t.Errorf("the trash has %q, want the configuration without its lock", got)
@@ -164,7 +164,7 @@ func TestASeriesIsNotContinuedWhileItHasAnotherGuest(t *testing.T) {
 	bin, g := trash.Dir(t.Context(), s.Tree), layout.Guest{VMID: 101, Node: "n1", Kind: layout.LXC}
 	e, err := bin.Keep(g, []byte("hostname: web\n"), trash.Author{Name: "root@pam", Time: time.Now()})
 	s.must(err)
-	s.must(os.Remove(filepath.Join(s.Tree, g.Path())))
+	s.must(os.Remove(s.Tree.Path(g.Path())))
 	s.must(bin.Store(e))
 	check("guest 101 in the trash")
 	s.must(bin.Forget(e))
@@ -221,8 +221,8 @@ func TestAFailedBackupDisplacesNoOtherAfterItsGuestIsDestroyed(t *testing.T) {
 func TestADamagedListOfFailedBackupsStopsPruningButNotNaming(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)
-	s.must(os.MkdirAll(filepath.Join(s.Tree, "priv"), 0o700))
-	s.must(os.WriteFile(filepath.Join(s.Tree, "priv/failed-backups"), []byte("{"), 0o600))
+	s.must(os.MkdirAll(s.Tree.Path("priv"), 0o700))
+	s.must(os.WriteFile(s.Tree.Path("priv/failed-backups"), []byte("{"), 0o600))
 	name, err := series.ForNewBackup(t.Context(), s.Tree, 100)
 	s.must(err)
 	backups := []storage.Candidate{{ID: "vzdump-lxc-100-2020_01_01-00_00_00.tar", VMID: 100, Created: 1577836800, Series: name}}

@@ -21,6 +21,7 @@ import (
 	"etcpve/agents/storage/series"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/cfs/layout/statefile"
 )
 
@@ -169,7 +170,7 @@ func (t Tried) note(vmid uint32, o Outcome) error {
 }
 
 // lines say of each guest of a node how its last trial went.
-func (t Tried) lines(tree, node string, all []layout.Guest) (lines []reconcile.Line) {
+func (t Tried) lines(tree pvefs.Tree, node string, all []layout.Guest) (lines []reconcile.Line) {
 	if _, err := os.Stat(filepath.Dir(t.file(0))); err != nil {
 		return nil // none was ever tried
 	}

@@ -3,7 +3,6 @@ package ceph
 import (
 	"context"
 	"errors"
-	"os"
 	"path/filepath"
 
 	"etcpve/agents/ceph/client"
@@ -11,7 +10,7 @@ import (
 	"etcpve/agents/ceph/state"
 	"etcpve/cfs/format/cephcluster"
 	"etcpve/cfs/format/cephconf"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // adopt writes cluster.cfg for a cluster that Proxmox VE or an operator has made. It changes nothing in Ceph.
@@ -27,7 +26,7 @@ func (a *Agent) adopt(ctx context.Context, _ plan.Action) error {
 		}
 	}
 	var o plan.Observed
-	conf, err := os.ReadFile(a.path(cephconf.Path))
+	conf, err := a.Tree.ReadFile(cephconf.Path)
 	if err = errors.Join(err, a.observeMembers(&o)); err != nil {
 		return err
 	}
@@ -35,10 +34,10 @@ func (a *Agent) adopt(ctx context.Context, _ plan.Action) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(filepath.Dir(a.path(cephcluster.File)), 0o750); err != nil {
+	if err := a.Tree.MkdirAll(filepath.Dir(cephcluster.File)); err != nil {
 		return err
 	}
-	if err := draft.SaveOver(a.path(cephcluster.File), nil, []byte(content), 0o640); !errors.Is(err, draft.ErrChanged) {
+	if err := a.Tree.SaveOver(cephcluster.File, nil, []byte(content)); !errors.Is(err, pvefs.ErrChanged) {
 		return err
 	}
 	return nil // another node was quicker

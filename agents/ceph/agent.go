@@ -28,6 +28,7 @@ import (
 	"etcpve/cfs/format/cephcluster"
 	"etcpve/cfs/format/cephconf"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // maxRounds is how often a run plans anew. A new node takes about ten rounds from its first
@@ -36,9 +37,10 @@ const maxRounds = 50
 
 // Options say where the agent works.
 type Options struct {
-	Tree, Node string
-	Machine    *daemon.Machine
-	DiskLock   string
+	Tree     pvefs.Tree
+	Node     string
+	Machine  *daemon.Machine
+	DiskLock string
 	// GoesDown reports whether the agents are ending because the node shuts down.
 	GoesDown func(context.Context) bool
 	Log      *slog.Logger
@@ -84,8 +86,6 @@ func (a *Agent) Run(ctx context.Context) error {
 // Close ends the connection to Ceph.
 func (a *Agent) Close() { a.ceph.Close() }
 
-func (a *Agent) path(name string) string { return filepath.Join(a.Tree, name) }
-
 // Desired implements reconcile.Agent.
 func (a *Agent) Desired(v *view.View, _ string) (d plan.Desired, err error) {
 	d.Config = &cephcluster.Config{}
@@ -115,6 +115,6 @@ func (a *Agent) Desired(v *view.View, _ string) (d plan.Desired, err error) {
 func (a *Agent) Plan(d plan.Desired, o plan.Observed) []plan.Action { return plan.Make(d, o).Actions }
 
 // NewMachine returns this node as the home of Ceph's daemons. Run is the agents' run directory.
-func NewMachine(tree, run string, systemd bool) *daemon.Machine {
-	return &daemon.Machine{Conf: filepath.Join(tree, cephconf.Path), RunDir: filepath.Join(run, "ceph"), Systemd: systemd, Runner: host.System{}}
+func NewMachine(tree pvefs.Tree, run string, systemd bool) *daemon.Machine {
+	return &daemon.Machine{Conf: tree.Path(cephconf.Path), RunDir: filepath.Join(run, "ceph"), Systemd: systemd, Runner: host.System{}}
 }

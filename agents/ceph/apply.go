@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"syscall"
 	"time"
@@ -17,7 +16,6 @@ import (
 	"etcpve/cfs/format/cephcluster"
 	"etcpve/cfs/format/cephconf"
 	"etcpve/cfs/format/clusterlog"
-	"etcpve/cfs/layout/draft"
 )
 
 // Limits of one action, and of a command that changes a map.
@@ -65,7 +63,7 @@ func (a *Agent) apply(ctx context.Context, action plan.Action) error {
 
 func (a *Agent) runCommands(ctx context.Context, action plan.Action) error {
 	if action.Content != nil {
-		if now, err := os.ReadFile(a.path(cephcluster.File)); err != nil || !bytes.Equal(now, action.Content) {
+		if now, err := a.Tree.ReadFile(cephcluster.File); err != nil || !bytes.Equal(now, action.Content) {
 			return errEdited
 		}
 	}
@@ -94,7 +92,7 @@ var errEdited = state.Waitf("the section has been edited")
 
 // editFile changes cluster.cfg.
 func (a *Agent) editFile(ctx context.Context, change func(content string) (string, error)) error {
-	return draft.Edit(ctx, a.path(cephcluster.File), 0o640, change)
+	return a.Tree.Edit(ctx, cephcluster.File, change)
 }
 
 // editSection changes keys of a section, and never brings back one that has been deleted.
@@ -129,13 +127,13 @@ func setExisting(content, kind, id string, settings ...cephcluster.Setting) (str
 
 // config reads cluster.cfg again, for a step that must not act on a consent that has been withdrawn.
 func (a *Agent) config() *cephcluster.Config {
-	content, _ := os.ReadFile(a.path(cephcluster.File)) // a file that cannot be read consents to nothing
+	content, _ := a.Tree.ReadFile(cephcluster.File) // a file that cannot be read consents to nothing
 	return cephcluster.Parse(string(content))
 }
 
 // editConf changes ceph.conf.
 func (a *Agent) editConf(ctx context.Context, change func(*cephconf.File) error) error {
-	return draft.Edit(ctx, a.path(cephconf.Path), 0o640, func(content string) (string, error) {
+	return a.Tree.Edit(ctx, cephconf.Path, func(content string) (string, error) {
 		if content == "" {
 			return "", errors.New("ceph.conf is missing")
 		}
@@ -147,10 +145,10 @@ func (a *Agent) editConf(ctx context.Context, change func(*cephconf.File) error)
 
 // save writes a file of the tree, and creates its directory.
 func (a *Agent) save(name, content string) error {
-	if err := os.MkdirAll(filepath.Dir(a.path(name)), 0o750); err != nil {
+	if err := a.Tree.MkdirAll(filepath.Dir(name)); err != nil {
 		return err
 	}
-	return draft.Save(a.path(name), []byte(content), 0o600)
+	return a.Tree.Save(name, []byte(content))
 }
 
 func (a *Agent) setUpNode(ctx context.Context, _ plan.Action) error {

@@ -16,6 +16,7 @@ import (
 	"etcpve/agents/ceph/storagecfg"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // bootTimeout is how long after the agents' start guests wait for Ceph. Then they are started anyway.
@@ -23,7 +24,7 @@ const bootTimeout = 10 * time.Minute
 
 // A Gate holds back the guests that have volumes on Ceph until it serves I/O after a boot.
 type Gate struct {
-	Tree    string
+	Tree    pvefs.Tree
 	Machine *daemon.Machine
 	Began   time.Time
 	Log     *slog.Logger
@@ -59,7 +60,7 @@ func (g *Gate) Await(ctx context.Context, vmid uint32) {
 
 // poolsOf returns the RBD pools of a guest's volumes, and whether it uses the cluster at all.
 func (g *Gate) poolsOf(vmid uint32) (pools []string, uses bool) {
-	v := view.Dir(g.Tree)
+	v := view.Of(g.Tree)
 	storages, _ := storagecfg.Read(v) // the start reports a file that cannot be read
 	storages = slices.DeleteFunc(storages, func(s plan.Storage) bool { return !s.IsLocal() })
 	if len(storages) == 0 {

@@ -17,16 +17,15 @@ import (
 	"etcpve/agents/ceph/state"
 	"etcpve/cfs/format/cephcluster"
 	"etcpve/cfs/format/cephconf"
-	"etcpve/cfs/layout/draft"
 )
 
 // initialize creates the identity of a new cluster. Each file is written only if it is missing,
 // so an interrupted attempt is completed. The fsid in cluster.cfg comes last.
 func (a *Agent) initialize(ctx context.Context, action plan.Action) error {
 	return a.guard.Locked(ctx, func(ctx context.Context) error {
-		fsid := daemon.ReadLine(a.path(cephconf.BootstrapFile))
+		fsid := daemon.ReadLine(a.Tree.Path(cephconf.BootstrapFile))
 		if fsid == "" {
-			if _, err := os.Stat(a.path(cephconf.AdminKeyring)); !errors.Is(err, fs.ErrNotExist) {
+			if _, err := a.Tree.Stat(cephconf.AdminKeyring); !errors.Is(err, fs.ErrNotExist) {
 				return cmp.Or(err, state.Waitf("another node has created the cluster"))
 			}
 			fsid = uuid.NewV4().String()
@@ -38,7 +37,7 @@ func (a *Agent) initialize(ctx context.Context, action plan.Action) error {
 		if err := a.createKeyrings(ctx); err != nil && !errors.Is(err, exec.ErrNotFound) {
 			return err
 		}
-		err := draft.Edit(ctx, a.path(cephconf.Path), 0o640, func(content string) (string, error) { return newConf(content, fsid, action.Cluster), nil })
+		err := a.Tree.Edit(ctx, cephconf.Path, func(content string) (string, error) { return newConf(content, fsid, action.Cluster), nil })
 		if err != nil {
 			return err
 		}
@@ -59,7 +58,7 @@ func (a *Agent) createKeyrings(ctx context.Context) error {
 
 // ensureKeyring returns the content of a keyring. A missing one gets a new key, followed by the entries in others.
 func (a *Agent) ensureKeyring(ctx context.Context, name, entity string, caps []string, others string) (string, error) {
-	if content, err := os.ReadFile(a.path(name)); len(content) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if content, err := a.Tree.ReadFile(name); len(content) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return string(content), err
 	}
 	secret, err := keyring.NewSecret(ctx, a.Machine)
@@ -110,7 +109,7 @@ func (a *Agent) finishBootstrap(ctx context.Context, action plan.Action) error {
 	if err := a.save(cephconf.CrashKeyring, key.String()); err != nil {
 		return err
 	}
-	return os.RemoveAll(a.path(cephconf.BootstrapFile))
+	return os.RemoveAll(a.Tree.Path(cephconf.BootstrapFile))
 }
 
 // syncConf writes the cluster section and the current monitors into ceph.conf.
@@ -118,7 +117,7 @@ func (a *Agent) syncConf(ctx context.Context, action plan.Action) error {
 	if err := a.runCommands(ctx, action); err != nil {
 		return err
 	}
-	return draft.Edit(ctx, a.path(cephconf.Path), 0o640, func(content string) (string, error) {
+	return a.Tree.Edit(ctx, cephconf.Path, func(content string) (string, error) {
 		var monitors state.MonMap
 		if content == "" {
 			return "", errors.New("ceph.conf is missing")

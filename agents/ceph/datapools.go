@@ -17,7 +17,7 @@ import (
 func (a *Agent) askRBD(ctx context.Context, s plan.Storage, into any, words ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	argv := append([]string{"rbd", "--conf", a.Machine.Conf, "--keyring", a.path(cephconf.AdminKeyring), "--format", "json"}, words...)
+	argv := append([]string{"rbd", "--conf", a.Machine.Conf, "--keyring", a.Tree.Path(cephconf.AdminKeyring), "--format", "json"}, words...)
 	if argv = append(argv, "--pool", s.Pool); s.Namespace != "" {
 		argv = append(argv, "--namespace", s.Namespace)
 	}
@@ -57,7 +57,7 @@ func (a *Agent) dataPoolsInUse(ctx context.Context, s plan.Storage) (map[string]
 
 // requireNoImageData refuses a pool that is the data pool of an image, which may not have written anything yet.
 func (a *Agent) requireNoImageData(ctx context.Context, c *state.Cluster, pool string) error {
-	storages, err := storagecfg.Read(view.Dir(a.Tree))
+	storages, err := storagecfg.Read(view.Of(a.Tree))
 	if err != nil {
 		return err
 	}

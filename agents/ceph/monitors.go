@@ -34,7 +34,7 @@ func (a *Agent) createFirstMonitor(ctx context.Context, action plan.Action) erro
 		return err
 	}
 	err = a.editConf(ctx, func(conf *cephconf.File) error {
-		if daemon.ReadLine(a.path(cephconf.BootstrapFile)) == "" || conf.MonHost() != "" && conf.Get(d.String(), "public_addr") == "" {
+		if daemon.ReadLine(a.Tree.Path(cephconf.BootstrapFile)) == "" || conf.MonHost() != "" && conf.Get(d.String(), "public_addr") == "" {
 			return state.Waitf("another node has created the first monitor")
 		}
 		var hosts []string
@@ -107,7 +107,7 @@ func (a *Agent) makeMonitorDir(ctx context.Context, d cephcluster.Daemon, monmap
 			return err
 		}
 	}
-	_, err := m.Exec(ctx, "ceph-mon", "--conf", m.Conf, "--mkfs", "--id", d.ID, "--mon-data", data, "--monmap", mapFile, "--keyring", a.path(cephconf.MonKeyring), "--log-file", "")
+	_, err := m.Exec(ctx, "ceph-mon", "--conf", m.Conf, "--mkfs", "--id", d.ID, "--mon-data", data, "--monmap", mapFile, "--keyring", a.Tree.Path(cephconf.MonKeyring), "--log-file", "")
 	if err != nil {
 		return err
 	}
@@ -187,11 +187,11 @@ func (a *Agent) monitorAddresses(n cephcluster.Node) ([]netip.Addr, error) {
 		return nil, err
 	}
 	own = slices.DeleteFunc(own, func(ip netip.Addr) bool { return !ip.IsGlobalUnicast() })
-	members, err := view.Dir(a.Tree).Members()
+	members, err := view.Of(a.Tree).Members()
 	if err != nil {
 		return nil, err
 	}
-	conf, _ := os.ReadFile(a.path(cephconf.Path)) // the plan has seen it
+	conf, _ := a.Tree.ReadFile(cephconf.Path) // the plan has seen it
 	return chooseAddresses(own, n.MonAddresses, schema.SplitList(cephconf.Parse(string(conf)).Get("global", "public_network")), members.Nodes[a.Node].IP)
 }
 

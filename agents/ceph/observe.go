@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -67,14 +66,14 @@ func (a *Agent) readCeph(ctx context.Context, content []byte) (*state.Cluster, e
 }
 
 func (a *Agent) observeMembers(o *plan.Observed) error {
-	m, err := view.Dir(a.Tree).Members()
+	m, err := view.Of(a.Tree).Members()
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	o.Quorate, o.Online, o.InMaintenance = m.Quorate || !m.Cluster, map[string]bool{a.Node: true}, map[string]bool{}
 	for name, n := range m.Nodes {
 		o.Online[name] = n.Online || name == a.Node
-		o.InMaintenance[name] = maintenance.IsDraining(view.Dir(a.Tree), name)
+		o.InMaintenance[name] = maintenance.IsDraining(view.Of(a.Tree), name)
 	}
 	ha, _ := hafiles.Tree{Root: a.Tree}.Status() // HA reports a status that cannot be read
 	for name, request := range ha.Requests {
@@ -122,7 +121,7 @@ func (a *Agent) observeMachine(ctx context.Context, d plan.Desired, o *plan.Obse
 	for _, path := range plan.DisksToInspect(d, a.Node) {
 		o.Disks[path] = a.disks.Inspect(ctx, path)
 	}
-	if a.Tree == usualTree && d.Config.Cluster != nil {
+	if a.Tree.Dir() == usualTree && d.Config.Cluster != nil {
 		o.OutdatedFiles = a.Machine.OutdatedFiles(ctx, a.setup())
 	}
 	return nil
@@ -130,9 +129,9 @@ func (a *Agent) observeMachine(ctx context.Context, d plan.Desired, o *plan.Obse
 
 // setup returns what the local files have to say.
 func (a *Agent) setup() daemon.Setup {
-	conf, _ := os.ReadFile(a.path(cephconf.Path)) // without these files, nothing is written from them
-	crash, _ := os.ReadFile(a.path(cephconf.CrashKeyring))
-	content, _ := os.ReadFile(a.path(cephcluster.File))
+	conf, _ := a.Tree.ReadFile(cephconf.Path) // without these files, nothing is written from them
+	crash, _ := a.Tree.ReadFile(cephconf.CrashKeyring)
+	content, _ := a.Tree.ReadFile(cephcluster.File)
 	records, _ := a.disks.Records()
 	config := cephcluster.Parse(string(content))
 	_, listed := config.Node(a.Node)

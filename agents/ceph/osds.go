@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"reflect"
 	"slices"
 	"uuid"
@@ -128,7 +127,7 @@ func (a *Agent) eraseOSD(ctx context.Context, action plan.Action) error {
 
 // volumeSize returns the size of a DB or WAL volume: that of the section, or else Ceph's setting, or else 0.
 func (a *Agent) volumeSize(c *state.Cluster, own int64, option string) int64 {
-	content, _ := os.ReadFile(a.path(cephconf.Path)) // Ceph has just answered with it
+	content, _ := a.Tree.ReadFile(cephconf.Path) // Ceph has just answered with it
 	conf := cephconf.Parse(string(content))
 	configured, _ := schema.ParseSize(cmp.Or(c.Option("osd", option), c.Option("global", option), conf.Get("osd", option), conf.Get("global", option)))
 	return cmp.Or(own, configured)

@@ -57,7 +57,7 @@ func (a *Agent) destroyPool(ctx context.Context, action plan.Action) error {
 
 // requireUnused refuses a pool on whose storages a guest has a volume.
 func (a *Agent) requireUnused(pool string) error {
-	storages, err := storagecfg.Read(view.Dir(a.Tree))
+	storages, err := storagecfg.Read(view.Of(a.Tree))
 	for _, s := range storages {
 		if err == nil && !s.External && (s.Pool == pool || s.DataPool == pool) {
 			err = a.requireNoVolumes(s.ID)
@@ -83,7 +83,7 @@ func (a *Agent) requireEmpty(ctx context.Context, c *state.Cluster, pool state.P
 	}
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	listing, err := a.Machine.Exec(ctx, "rados", "--conf", a.Machine.Conf, "--keyring", a.path(cephconf.AdminKeyring), "--pool", pool.Name, "--all", "ls")
+	listing, err := a.Machine.Exec(ctx, "rados", "--conf", a.Machine.Conf, "--keyring", a.Tree.Path(cephconf.AdminKeyring), "--pool", pool.Name, "--all", "ls")
 	if err != nil {
 		return err
 	}

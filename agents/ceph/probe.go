@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"os"
 
 	"etcpve/agents/ceph/client"
 	"etcpve/agents/ceph/storagecfg"
@@ -14,14 +13,14 @@ import (
 // tryNewClient returns why a new client cannot connect with ceph.conf, or "".
 // The agent's own connection is older than the last edit, and so proves nothing.
 func (a *Agent) tryNewClient(ctx context.Context, storages []storagecfg.Storage) string {
-	conf, err := os.ReadFile(a.path(cephconf.Path))
+	conf, err := a.Tree.ReadFile(cephconf.Path)
 	if err != nil {
 		return err.Error()
 	}
 	fresh := client.New(a.Tree)
 	defer fresh.Close()
 	fresh.Name = "client.admin"
-	if a.Tree == usualTree { // as QEMU does, which finds the key of its storage through ceph.conf
+	if a.Tree.Dir() == usualTree { // as QEMU does, which finds the key of its storage through ceph.conf
 		fresh.Keyring = ""
 		for _, s := range storages {
 			if s.IsLocal() && s.Type == "rbd" && s.User == storagecfg.OwnUser(s.ID) && !s.Disabled {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -89,7 +88,7 @@ func (a *Agent) checkStorageKey(ctx context.Context, s plan.Storage) (fault plan
 		return plan.KeyFault{Unknown: err.Error()}
 	}
 	for _, name := range []string{s.KeyFile(), storagecfg.UserKeyring(s.User)} {
-		content, err := os.ReadFile(a.path(name))
+		content, err := a.Tree.ReadFile(name)
 		if err != nil {
 			return plan.KeyFault{Unknown: err.Error()}
 		}

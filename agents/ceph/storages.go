@@ -18,7 +18,6 @@ import (
 	"etcpve/cfs/format/rules/refs"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
 )
 
 const storageFile = "storage.cfg"
@@ -83,7 +82,7 @@ func (a *Agent) setDataPool(ctx context.Context, action plan.Action) error {
 
 // setInStorage changes a line of a storage. An empty value deletes it.
 func (a *Agent) setInStorage(ctx context.Context, id, key, value string) error {
-	return draft.Edit(ctx, a.path(storageFile), 0o640, func(content string) (string, error) {
+	return a.Tree.Edit(ctx, storageFile, func(content string) (string, error) {
 		d := section.ParseDocument(content, "")
 		err := d.Set(id, key, strings.Fields(value)...)
 		return d.String(), err
@@ -92,12 +91,12 @@ func (a *Agent) setInStorage(ctx context.Context, id, key, value string) error {
 
 // sharesKey reports whether another storage logs in with the key of one, as a copy of its section does.
 func (a *Agent) sharesKey(s plan.Storage) (bool, error) {
-	storages, err := storagecfg.Read(view.Dir(a.Tree))
+	storages, err := storagecfg.Read(view.Of(a.Tree))
 	return slices.ContainsFunc(storages, func(other plan.Storage) bool { return other.ID != s.ID && other.User == storagecfg.OwnUser(s.ID) }), err
 }
 
 func (a *Agent) addStorageSection(ctx context.Context, s plan.Storage, settings [][2]string) error {
-	return draft.Edit(ctx, a.path(storageFile), 0o640, func(content string) (string, error) {
+	return a.Tree.Edit(ctx, storageFile, func(content string) (string, error) {
 		d := section.ParseDocument(content, "")
 		if _, exists := d.Section(s.ID); exists {
 			return content, nil
@@ -114,7 +113,7 @@ func (a *Agent) addStorageSection(ctx context.Context, s plan.Storage, settings 
 
 // followRename puts the new name of a pool into its storages, and into the rights of their own keys.
 func (a *Agent) followRename(ctx context.Context, action plan.Action) error {
-	storages, err := storagecfg.Read(view.Dir(a.Tree))
+	storages, err := storagecfg.Read(view.Of(a.Tree))
 	if err != nil {
 		return err
 	}
@@ -174,7 +173,7 @@ func (a *Agent) removeStorage(ctx context.Context, action plan.Action) error {
 			return err
 		}
 	}
-	err := draft.Edit(ctx, a.path(storageFile), 0o640, func(content string) (string, error) {
+	err := a.Tree.Edit(ctx, storageFile, func(content string) (string, error) {
 		d := section.ParseDocument(content, "")
 		d.RemoveAll(func(sec section.Section) bool { return sec.ID == s.ID })
 		return d.String(), nil
@@ -183,18 +182,18 @@ func (a *Agent) removeStorage(ctx context.Context, action plan.Action) error {
 		return err
 	}
 	if isShared, err := a.sharesKey(s); isShared || err != nil {
-		return errors.Join(err, os.RemoveAll(a.path(s.KeyFile())))
+		return errors.Join(err, os.RemoveAll(a.Tree.Path(s.KeyFile())))
 	}
 	clients := storagecfg.UserKeyring(storagecfg.OwnUser(s.ID))
-	return errors.Join(keyring.Delete(ctx, a.ceph, storageEntity(s.ID)), os.RemoveAll(a.path(s.KeyFile())), os.RemoveAll(a.path(clients)))
+	return errors.Join(keyring.Delete(ctx, a.ceph, storageEntity(s.ID)), os.RemoveAll(a.Tree.Path(s.KeyFile())), os.RemoveAll(a.Tree.Path(clients)))
 }
 
 // withdrawStorage removes a storage whose line is gone. If a file still names it, or somebody has
 // edited it, it stays for good, and the action's commands record that.
 func (a *Agent) withdrawStorage(ctx context.Context, action plan.Action) error {
 	id := action.Storage.ID
-	references, errReferences := refs.To(view.Dir(a.Tree), format.Object{Kind: format.Storage, ID: id})
-	storages, errStorages := view.Dir(a.Tree).Storages()
+	references, errReferences := refs.To(view.Of(a.Tree), format.Object{Kind: format.Storage, ID: id})
+	storages, errStorages := view.Of(a.Tree).Storages()
 	if err := errors.Join(errReferences, errStorages); err != nil {
 		return err
 	}
@@ -213,7 +212,7 @@ func isEdited(sec section.Section, s plan.Storage) bool {
 }
 
 func (a *Agent) requireNoVolumes(storage string) error {
-	references, err := refs.ToKind(view.Dir(a.Tree), format.Volume)
+	references, err := refs.ToKind(view.Of(a.Tree), format.Volume)
 	for _, r := range references {
 		if strings.HasPrefix(r.To.ID, storage+":") {
 			return fmt.Errorf("%s uses the volume %s", r.File, r.To.ID)

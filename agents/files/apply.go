@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
-	"os"
 	"slices"
 	"strconv"
 	"time"
@@ -28,7 +27,7 @@ import (
 
 // export returns the configuration files that the caller may read, without secrets and state.
 func (d domain) export(_ context.Context, c *method.Call) (any, error) {
-	files, err := treesync.Export(os.DirFS(d.Tree))
+	files, err := treesync.Export(d.Tree)
 	all := method.Record{}
 	for name, content := range files {
 		if d.mayRead(c, name, string(content)) == nil {
@@ -44,7 +43,7 @@ func (d domain) apply(ctx context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	changes, err := treesync.Changes(os.DirFS(d.Tree), source, treesync.Options{Prune: c.Bool("prune"), ByUser: quota.Applies(c.Caller.User)})
+	changes, err := treesync.Changes(d.Tree, source, treesync.Options{Prune: c.Bool("prune"), ByUser: quota.Applies(c.Caller.User)})
 	if err != nil {
 		return nil, refused(err)
 	}
@@ -52,7 +51,7 @@ func (d domain) apply(ctx context.Context, c *method.Call) (any, error) {
 	changes = slices.DeleteFunc(changes, func(change treesync.Change) bool {
 		return change.New == nil && d.mayRead(c, change.Path, string(change.Old)) != nil
 	})
-	warnings, err := treesync.KeptKeys(os.DirFS(d.Tree), source)
+	warnings, err := treesync.KeptKeys(d.Tree, source)
 	if err != nil {
 		return nil, err
 	}
@@ -140,7 +139,7 @@ func (d domain) commit(ctx context.Context, c *method.Call, changes []treesync.C
 	for _, record := range records {
 		expect[record.Path] = record.Old
 	}
-	if err := treesync.CheckTakeovers(view.Dir(d.Tree), changes); err != nil {
+	if err := treesync.CheckTakeovers(view.Of(d.Tree), changes); err != nil {
 		return nil, refused(fmt.Errorf("the change is refused: %w", err))
 	}
 	seconds, _ := strconv.Atoi(c.Values["confirm"]) // 0 if it is not given
@@ -203,7 +202,7 @@ func (d domain) mayRemoveGuest(c *method.Call, g layout.Guest) error {
 	if err := d.may(c, method.On("/vms/{vmid}", "VM.Allocate"), map[string]string{"vmid": fmt.Sprint(g.VMID)}); err != nil {
 		return err
 	}
-	tree := view.Dir(d.Tree)
+	tree := view.Of(d.Tree)
 	config, _, e1 := tree.Guest(g)
 	isActive, e2 := holding.IsActive(tree, g.VMID)
 	switch {

@@ -4,18 +4,18 @@ import (
 	"errors"
 	"net/http"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"etcpve/agents/kit/method"
 	"etcpve/agents/treesync"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestApplyAndUndoTakeNoGuestFromAnOfflineNode(t *testing.T) {
-	d := domain{Options{Tree: t.TempDir()}}
+	d := domain{Options{Tree: pvefs.At(t.TempDir())}}
 	const members = `{"nodename":"n1","cluster":{"name":"c","quorate":1},"nodelist":{"n1":{"online":1},"n2":{"online":0}}}`
-	if err := os.WriteFile(filepath.Join(d.Tree, ".members"), []byte(members), 0o600); err != nil {
+	if err := os.WriteFile(d.Tree.Path(".members"), []byte(members), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	config := []byte("memory: 32\n")

@@ -20,7 +20,7 @@ import (
 // blame names for each line of a file the action that has written it.
 func (d domain) blame(ctx context.Context, c *method.Call) (any, error) {
 	if vmid, ok := layout.ParseVMID(c.Values["path"]); ok && c.Can("/vms/"+c.Values["path"], "VM.Audit") {
-		if g, found, _ := view.Dir(d.Tree).Locate(vmid); found { // else it is a file that does not exist
+		if g, found, _ := view.Of(d.Tree).Locate(vmid); found { // else it is a file that does not exist
 			c = d.with(c, map[string]string{"path": g.Path()})
 		}
 	}

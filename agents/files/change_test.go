@@ -8,6 +8,7 @@ import (
 	"etcpve/agents/guest/privilege"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // ofGuests are the rights of who may do everything with guests, and nothing else.
@@ -28,7 +29,7 @@ func TestASnapshotMakesNoContainerPrivileged(t *testing.T) {
 			return []method.Method{{At: "PUT /nodes/{node}/lxc/{vmid}/config", Needs: method.On("/vms/{vmid}", "VM.Config.Options")}}
 		},
 		Authorizer: func(c *method.Call, g layout.Guest) privilege.Authorizer {
-			return privilege.Authorizer{Call: c, Tree: t.TempDir(), Kind: g.Kind, VMID: g.VMID}
+			return privilege.Authorizer{Call: c, Tree: pvefs.At(t.TempDir()), Kind: g.Kind, VMID: g.VMID}
 		},
 	}}
 	before := "memory: 64\nunprivileged: 1\n"

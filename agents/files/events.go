@@ -51,7 +51,7 @@ func (d domain) events(w http.ResponseWriter, r *http.Request, c *method.Call) e
 		name += "." + after
 	}
 	// The stream begins where it is opened, which must be before the caller is answered.
-	source, err := os.Open(filepath.Join(d.Tree, name))
+	source, err := os.Open(d.Tree.Path(name))
 	if err != nil {
 		return err
 	}

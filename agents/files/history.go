@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -163,7 +162,7 @@ func (d domain) undo(ctx context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return d.replace(ctx, c, name, warnOfBroken, func(now string) string { return actions.KeepState(view.Dir(d.Tree), name, text, now) })
+	return d.replace(ctx, c, name, warnOfBroken, func(now string) string { return actions.KeepState(view.Of(d.Tree), name, text, now) })
 }
 
 // moment shows which version each file had at a time. What nodes note all the time by
@@ -210,7 +209,7 @@ func (d domain) moment(_ context.Context, c *method.Call) (any, error) {
 
 // walk calls see with the log of each file that has a past below a directory.
 func (d domain) walk(dir string, see func(name string, log []history.Version) error) error {
-	entries, err := os.ReadDir(filepath.Join(d.Tree, history.Dir, dir))
+	entries, err := d.Tree.ReadDir(filepath.Join(history.Dir, dir))
 	if err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil

@@ -6,12 +6,13 @@ import (
 	"etcpve/agents/files/actions"
 	"etcpve/agents/kit/guests/history"
 	"etcpve/agents/kit/method"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A horizon hides earlier guests with the same VMID from a caller other than root. It serves
 // one request.
 type horizon struct {
-	tree  string
+	tree  pvefs.Tree
 	call  *method.Call
 	known map[uint32]history.Lifetime
 }

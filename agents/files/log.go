@@ -33,7 +33,7 @@ type logReader struct {
 func (d domain) newLogReader(c *method.Call) (r logReader, err error) {
 	r = logReader{domain: d, call: c, horizon: d.horizonOf(c)}
 	if r.wanted, err = d.pathFilter(c); err == nil {
-		r.Log, err = actions.Open(os.DirFS(d.Tree))
+		r.Log, err = actions.Open(d.Tree)
 	}
 	return r, err
 }

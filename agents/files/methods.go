@@ -17,12 +17,13 @@ import (
 	"etcpve/agents/plan/cluster"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Options say where the answers come from.
 type Options struct {
-	Tree string // the cluster file system
-	Node string // the local node
+	Tree pvefs.Tree // the cluster file system
+	Node string     // the local node
 
 	// Methods are those of all domains: who may use them may do the same with files.
 	Methods func() []method.Method

@@ -22,7 +22,7 @@ const maxWarned = 1000
 // drift lists where the git repository, the files and the machines differ, and the agents' warnings.
 func (d domain) drift(ctx context.Context, c *method.Call) (any, error) {
 	text, _, e1 := d.read(".drift")
-	guests, e2 := view.Dir(d.Tree).Guests()
+	guests, e2 := view.Of(d.Tree).Guests()
 	_, follows, e3 := d.read(definitions.GitOpsFile)
 	if err := errors.Join(e1, e2, e3); err != nil {
 		return nil, err
@@ -79,7 +79,7 @@ func (d domain) statusLines(path string) ([]method.Record, error) {
 
 // addresses lists the MAC addresses and static IP addresses of the guests that the caller may see.
 func (d domain) addresses(ctx context.Context, c *method.Call) (any, error) {
-	tree := view.Dir(d.Tree)
+	tree := view.Of(d.Tree)
 	guests, err := tree.Guests()
 	all := []method.Record{}
 	for _, g := range guests {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -23,7 +22,7 @@ import (
 
 // pending lists the transactions that wait for confirmation, as far as the caller may end them.
 func (d domain) pending(_ context.Context, c *method.Call) (any, error) {
-	entries, err := os.ReadDir(filepath.Join(d.Tree, txdir.Dir))
+	entries, err := d.Tree.ReadDir(txdir.Dir)
 	all := []method.Record{}
 	for _, e := range entries {
 		if name, isPending := strings.CutSuffix(e.Name(), txdir.PendingEnding); isPending {
@@ -41,7 +40,7 @@ func (d domain) pending(_ context.Context, c *method.Call) (any, error) {
 
 // pendingRecord returns nil unless the transaction is pending and the caller is its author or may modify the cluster.
 func (d domain) pendingRecord(c *method.Call, name string) (method.Record, error) {
-	text, err := os.ReadFile(filepath.Join(d.Tree, txdir.Dir, name+txdir.PendingEnding))
+	text, err := d.Tree.ReadFile(filepath.Join(txdir.Dir, name+txdir.PendingEnding))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

@@ -73,7 +73,7 @@ func (d domain) keptKeys(kept []owned.Kept) []method.Record {
 
 // brokenReferences returns an entry for the problems that a text would cause between files, if it does.
 func (d domain) brokenReferences(name, after string) []method.Record {
-	tree := view.Dir(d.Tree)
+	tree := view.Of(d.Tree)
 	problems, err := refs.Check(tree, tree.With(map[string][]byte{name: []byte(after)}))
 	p := cluster.AgentPlan{Agent: "references"}
 	for _, problem := range slices.Concat(problems.Refused, problems.Warnings) {
@@ -90,7 +90,7 @@ func (d domain) brokenReferences(name, after string) []method.Record {
 
 // planningNodes returns the members of the cluster, or only one of them, and whether each is online.
 func (d domain) planningNodes(only string) (map[string]bool, error) {
-	online, err := cluster.Members(view.Dir(d.Tree), d.Node)
+	online, err := cluster.Members(view.Of(d.Tree), d.Node)
 	if err != nil || only == "" {
 		return online, err
 	}

@@ -44,7 +44,7 @@ func (d domain) planFiles(ctx context.Context, c *method.Call) (any, error) {
 
 // planFor returns the plan of a change that the caller may make, as far as the caller may see it.
 func (d domain) planFor(ctx context.Context, c *method.Call, files plan.Files) (plan.Result, error) {
-	files, tree := maps.Clone(files), view.Dir(d.Tree)
+	files, tree := maps.Clone(files), view.Of(d.Tree)
 	var warnings []plan.Note
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		from := name

@@ -3,24 +3,17 @@ package files
 import (
 	"context"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 
 	"etcpve/agents/kit/method"
 	clusterplan "etcpve/agents/plan/cluster"
-	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/view"
 )
 
 // quorum tells whether files can be saved on this node. It takes no privilege: a refused
 // save would tell the same.
 func (d domain) quorum(context.Context, *method.Call) (any, error) {
-	text, err := os.ReadFile(filepath.Join(d.Tree, ".members"))
-	if err != nil {
-		return nil, err
-	}
-	m, err := members.Parse(text)
+	m, err := view.Of(d.Tree).Members()
 	if err != nil {
 		return nil, err
 	}
@@ -29,7 +22,7 @@ func (d domain) quorum(context.Context, *method.Call) (any, error) {
 		online[name] = m.Cluster && n.Online
 	}
 	answer := method.Record{"quorate": method.Flag(!m.Cluster || m.Quorate)}
-	if essential, err := essentialNodes(view.Dir(d.Tree), online); err == nil { // else they are unknown, and the quorum still has to be told
+	if essential, err := essentialNodes(view.Of(d.Tree), online); err == nil { // else they are unknown, and the quorum still has to be told
 		answer["essential"] = essential
 	}
 	return answer, nil

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -18,7 +16,7 @@ func (d domain) rejected(_ context.Context, c *method.Call) (any, error) {
 	if node := c.Values["node"]; node != "" && node != d.Node {
 		return nil, method.ErrElsewhere
 	}
-	text, err := os.ReadFile(filepath.Join(d.Tree, ".rejected"))
+	text, err := d.Tree.ReadFile(".rejected")
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}

@@ -48,7 +48,7 @@ func (d domain) status(_ context.Context, c *method.Call) (any, error) {
 	if err := d.sees(c, name); err != nil {
 		return nil, err
 	}
-	text, err := os.ReadFile(filepath.Join(d.Tree, ".status", name))
+	text, err := d.Tree.ReadFile(filepath.Join(".status", name))
 	if os.IsNotExist(err) {
 		return method.Record{"path": name, "state": "unknown"}, nil
 	}

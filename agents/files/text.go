@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -25,12 +23,12 @@ import (
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // read returns what a file says, and whether it is there.
 func (d domain) read(name string) (content string, there bool, err error) {
-	b, err := os.ReadFile(filepath.Join(d.Tree, name))
+	b, err := d.Tree.ReadFile(name)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		return "", false, nil
 	}
@@ -103,10 +101,10 @@ func (d domain) replace(ctx context.Context, c *method.Call, name string, strict
 		return doubts, err
 	}
 	if !there || after != before {
-		err = draft.SaveOver(filepath.Join(d.Tree, name), []byte(before), []byte(after), 0o640)
+		err = d.Tree.SaveOver(name, []byte(before), []byte(after))
 	}
 	switch {
-	case errors.Is(err, draft.ErrChanged):
+	case errors.Is(err, pvefs.ErrChanged):
 		return nil, moved(name)
 	case errors.Is(err, fs.ErrNotExist):
 		dir, _ := layout.Split(name)
@@ -128,15 +126,15 @@ func (d domain) replace(ctx context.Context, c *method.Call, name string, strict
 
 // asSaved returns a text with the facts that belong to the product, as an editor's save would keep them.
 func (d domain) asSaved(name, before, text string) (string, []owned.Kept) {
-	return owned.Tree{View: view.Dir(d.Tree)}.Keep(name, before, text)
+	return owned.Tree{View: view.Of(d.Tree)}.Keep(name, before, text)
 }
 
 // checkSave refuses a text that the checker does not take, with its words, or that the caller
 // may not save. Else it returns what the checker doubts.
 func (d domain) checkSave(c *method.Call, name, before string, there bool, after string, strict strictness) (said any, err error) {
-	problems, doubts := format.CheckSave(view.Dir(d.Tree), name, []byte(after))
+	problems, doubts := format.CheckSave(view.Of(d.Tree), name, []byte(after))
 	if strict == refuseBroken {
-		problems = slices.Concat(problems, format.CheckChange(view.Dir(d.Tree), name, before, after), redact.CheckMasks(name, after, before))
+		problems = slices.Concat(problems, format.CheckChange(view.Of(d.Tree), name, before, after), redact.CheckMasks(name, after, before))
 	}
 	old := &before
 	if !there {
@@ -155,7 +153,7 @@ func (d domain) checkSave(c *method.Call, name, before string, there bool, after
 	if err := checkQuota(c, name, before, after); err != nil {
 		return describe(doubts), err
 	}
-	tree := view.Dir(d.Tree)
+	tree := view.Of(d.Tree)
 	broken, err := refs.Check(tree, tree.With(map[string][]byte{name: []byte(after)}))
 	if strict == refuseBroken && len(broken.Refused) > 0 {
 		return describe(broken.Refused), method.BadParameter(map[string]string{"text": (&refs.RefusedError{Problems: broken.Refused}).Error()})

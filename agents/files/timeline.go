@@ -2,7 +2,6 @@ package files
 
 import (
 	"cmp"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -21,7 +20,7 @@ func (d domain) timeline(h horizon, name string) ([]history.Version, error) {
 	if !isGuest || len(all) == 0 || all[len(all)-1].Removed {
 		return h.visible(name, all)
 	}
-	nodes, err := os.ReadDir(filepath.Join(d.Tree, history.Dir, "nodes"))
+	nodes, err := d.Tree.ReadDir(filepath.Join(history.Dir, "nodes"))
 	if err != nil {
 		return nil, err
 	}

@@ -15,6 +15,7 @@ import (
 	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // revert undoes one action, and leaves later changes as they are.
@@ -52,7 +53,7 @@ func (d domain) undoOf(ctx context.Context, log *actions.Log, a *actions.Action)
 	}
 	past, moves := pastGuests{d.Tree, a.ID, ids}, []trash.Renumbering(nil)
 	for _, vmid := range slices.Sorted(maps.Keys(ids)) {
-		move, isRenumbered := trash.Of(view.Dir(d.Tree)).Renumbering(vmid, ids[vmid])
+		move, isRenumbered := trash.Of(view.Of(d.Tree)).Renumbering(vmid, ids[vmid])
 		if !isRenumbered {
 			continue
 		}
@@ -111,7 +112,7 @@ func (d domain) identitiesAt(log *actions.Log, a *actions.Action) (map[uint32]st
 
 // pastGuests are the guests of one commit.
 type pastGuests struct {
-	tree   string
+	tree   pvefs.Tree
 	commit uint64
 	ids    map[uint32]string // as from identitiesAt
 }
@@ -134,7 +135,7 @@ func (p pastGuests) checkNewMemberships(change treesync.Change) error {
 // checkSame refuses to take back a change of a file if a VMID has got another guest since. Where an
 // identity is missing, the removals of the guest's file decide.
 func (p pastGuests) checkSame(vmid uint32, path string) error {
-	was, is := p.ids[vmid], trash.Of(view.Dir(p.tree)).GuestID(vmid)
+	was, is := p.ids[vmid], trash.Of(view.Of(p.tree)).GuestID(vmid)
 	isSame := was == is
 	if was == "" || is == "" {
 		l, err := history.GuestLifetime(p.tree, vmid)

@@ -10,7 +10,6 @@ import (
 	"log/slog"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -86,7 +85,7 @@ func (j *Authorizer) Run(ctx context.Context) error {
 // serve answers the file system until it ends, or ctx does. A read that waits comes back
 // after a moment, with an empty line.
 func (j *Authorizer) serve(ctx context.Context) error {
-	f, err := os.OpenFile(filepath.Join(j.Tree, rights.File), os.O_RDWR, 0)
+	f, err := os.OpenFile(j.Tree.Path(rights.File), os.O_RDWR, 0)
 	if err != nil {
 		return err
 	}
@@ -251,7 +250,7 @@ func (d domain) rightsOn(c *method.Call, texts map[string]string) rights.Users {
 // root may be allowed to use. Of those that list things it has the texts.
 func (d domain) shared() (texts map[string]string, err error) {
 	texts = map[string]string{}
-	nodes, err := os.ReadDir(filepath.Join(d.Tree, "nodes"))
+	nodes, err := d.Tree.ReadDir("nodes")
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a new tree has none yet
 		return nil, err
 	}

@@ -18,17 +18,19 @@ import (
 	"etcpve/agents/plan"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/user"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // An Agent runs on every node. The one that the state file names follows the repository.
 type Agent struct {
-	Tree, Node string
-	Program    string // pvegit
-	Cache      string // the directory for this node's copy of the repository
-	Plan       plan.Func
-	Notify     func(context.Context, notification.Event) error
-	Speed      int // makes the takeover that many times faster, for tests
-	Log        *slog.Logger
+	Tree    pvefs.Tree
+	Node    string
+	Program string // pvegit
+	Cache   string // the directory for this node's copy of the repository
+	Plan    plan.Func
+	Notify  func(context.Context, notification.Event) error
+	Speed   int // makes the takeover that many times faster, for tests
+	Log     *slog.Logger
 
 	// Only the round that is running uses these.
 	applied   gitcall.Snapshot // of the commit appliedAs, if that is set

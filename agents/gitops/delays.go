@@ -16,7 +16,7 @@ type delay struct{ error }
 
 // checkSourceNodes makes a commit wait that moves a guest away from a node which is offline.
 func (r *round) checkSourceNodes(changes []treesync.Change) error {
-	err := treesync.CheckTakeovers(view.Dir(r.Tree), changes)
+	err := treesync.CheckTakeovers(view.Of(r.Tree), changes)
 	if _, isTakeover := errors.AsType[*treesync.TakeoverError](err); isTakeover {
 		return delay{err}
 	}
@@ -26,7 +26,7 @@ func (r *round) checkSourceNodes(changes []treesync.Change) error {
 // checkLocks makes a commit wait while a task has locked a guest that it changes: the task would
 // overwrite the change, or lose its guest. A backup leaves the settings alone, and may take hours.
 func (r *round) checkLocks(changes []treesync.Change) error {
-	tree := view.Dir(r.Tree)
+	tree := view.Of(r.Tree)
 	for _, c := range changes {
 		_, isConfig := layout.GuestOf(c.Path)
 		g, exists, err := r.guestOf(c.Path)

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
@@ -49,7 +48,7 @@ func (r *round) handleDrift(ctx context.Context, mayAct bool) error {
 		}
 		local, err = r.findLocalChanges(r.applied.Files)
 	}
-	replaced, unreadable := treesync.ReplacedVolumes(os.DirFS(r.Tree), r.applied.Files)
+	replaced, unreadable := treesync.ReplacedVolumes(r.Tree, r.applied.Files)
 	for _, warning := range limited(replaced) {
 		r.facts = append(r.facts, reconcile.Line{Key: "warning", Value: warning})
 	}
@@ -65,11 +64,11 @@ func (r *round) handleDrift(ctx context.Context, mayAct bool) error {
 // findLocalChanges returns the differences between the tree and a commit. High availability
 // owns the power files of its guests.
 func (r *round) findLocalChanges(files treesync.Files) ([]treesync.Change, error) {
-	changes, err := treesync.LocalChanges(os.DirFS(r.Tree), r.withoutRemovedJobs(files))
+	changes, err := treesync.LocalChanges(r.Tree, r.withoutRemovedJobs(files))
 	return slices.DeleteFunc(changes, r.isPowerUnderHA), err
 }
 
-func (r *round) isPowerUnderHA(c treesync.Change) bool { return isPowerUnderHA(view.Dir(r.Tree), c) }
+func (r *round) isPowerUnderHA(c treesync.Change) bool { return isPowerUnderHA(view.Of(r.Tree), c) }
 
 func isPowerUnderHA(tree *view.View, c treesync.Change) bool {
 	vmid, isPower := layout.PowerOf(c.Path)
@@ -87,7 +86,7 @@ func isPowerUnderHA(tree *view.View, c treesync.Change) bool {
 // guestOf returns the guest in the tree that a path is about.
 func (r *round) guestOf(path string) (g layout.Guest, found bool, err error) {
 	if vmid := treesync.VMIDOf(path); vmid != 0 {
-		return view.Dir(r.Tree).Locate(vmid)
+		return view.Of(r.Tree).Locate(vmid)
 	}
 	return g, false, nil
 }
@@ -98,7 +97,7 @@ func (r *round) isBusy(c treesync.Change) bool {
 	if err != nil || !found {
 		return err != nil
 	}
-	config, _, err := view.Dir(r.Tree).Guest(g)
+	config, _, err := view.Of(r.Tree).Guest(g)
 	return err != nil || config.Main.Has("lock")
 }
 
@@ -106,7 +105,7 @@ func (r *round) isBusy(c treesync.Change) bool {
 func (r *round) overwrite(ctx context.Context, files treesync.Files) error {
 	var skipped []string
 	skip := func(path, reason string) { skipped = append(skipped, path+" is not overwritten: "+reason) }
-	changes, err := treesync.Changes(os.DirFS(r.Tree), r.withoutRemovedJobs(files), treesync.Options{Skip: skip, Identities: r.identities})
+	changes, err := treesync.Changes(r.Tree, r.withoutRemovedJobs(files), treesync.Options{Skip: skip, Identities: r.identities})
 	for _, warning := range limited(skipped) {
 		r.facts = append(r.facts, reconcile.Line{Key: "warning", Value: warning})
 	}
@@ -165,7 +164,7 @@ func (r *round) groupByAuthor(changes []treesync.Change) map[string][]treesync.C
 		if !isGuest {
 			continue
 		}
-		move, isRenumbered := trash.Bin{View: view.Dir(r.Tree)}.Renumbering(g.VMID, r.identities.Guests[g.VMID].ID)
+		move, isRenumbered := trash.Bin{View: view.Of(r.Tree)}.Renumbering(g.VMID, r.identities.Guests[g.VMID].ID)
 		if !isRenumbered {
 			continue
 		}

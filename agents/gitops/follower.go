@@ -5,8 +5,6 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -15,7 +13,7 @@ import (
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Times of the follower.
@@ -111,7 +109,7 @@ func (f *follower) Desired(v *view.View, _ string) ([]byte, error) {
 
 func (f *follower) Observe(_ context.Context, _ string, config []byte) (observation, error) {
 	o := observation{running: f.rounds.Get(definitions.GitOpsFile).Running, begun: f.version, isDue: time.Now().After(f.due), result: f.result.Load()}
-	info, err := os.Stat(filepath.Join(f.Tree, definitions.GitOpsFile))
+	info, err := f.Tree.Stat(definitions.GitOpsFile)
 	if config == nil || errors.Is(err, fs.ErrNotExist) {
 		return o, nil
 	} else if err != nil {
@@ -130,8 +128,8 @@ func (f *follower) Observe(_ context.Context, _ string, config []byte) (observat
 // observeLead finds out whether this node follows the repository, or may take over from a node that is
 // offline, or whose agent has been silent for too long.
 func (f *follower) observeLead(o *observation) error {
-	m, err := view.Dir(f.Tree).Members()
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a plain directory has none
+	m, err := view.Of(f.Tree).Members()
+	if err != nil {
 		return err
 	}
 	if !m.Cluster {
@@ -195,7 +193,7 @@ func (f *follower) Apply(ctx context.Context, _ string, a action) error {
 	switch a.verb {
 	case takeOver:
 		a.seen.state.Node = f.Node
-		if err := f.saveState(&a.seen.state); !errors.Is(err, draft.ErrChanged) { // else another node was faster
+		if err := f.saveState(&a.seen.state); !errors.Is(err, pvefs.ErrChanged) { // else another node was faster
 			return err
 		}
 	case resign:

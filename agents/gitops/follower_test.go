@@ -18,15 +18,15 @@ func TestAnotherNodeTakesOver(t *testing.T) {
 	s := newSite(t)
 	s.configure("interval: 1\n")
 	members := func(online int) {
-		mounted.ShowMembers(t, s.Tree, fmt.Sprintf(`{"nodename":"n2","cluster":{"name":"c","quorate":1},"nodelist":{"n1":{"online":%d},"n2":{"online":1}}}`, online))
+		mounted.ShowMembers(t, s.Tree.Dir(), fmt.Sprintf(`{"nodename":"n2","cluster":{"name":"c","quorate":1},"nodelist":{"n1":{"online":%d},"n2":{"online":1}}}`, online))
 	}
 	members(1)
 	s.push(vm100, "memory: 32\n")
 	s.Node = "n2"
-	s.must(os.MkdirAll(s.Tree+"/nodes/n2", 0o755))
+	s.must(os.MkdirAll(s.Tree.Path("nodes/n2"), 0o755))
 	f := newFollower(s.Agent)
 	planNow := func() []action {
-		config, err := f.Desired(view.Dir(s.Tree), "")
+		config, err := f.Desired(view.Of(s.Tree), "")
 		s.must(err)
 		seen, err := f.Observe(t.Context(), "", config)
 		s.must(err)
@@ -60,7 +60,7 @@ func TestAnotherNodeTakesOver(t *testing.T) {
 	}
 	s.has(vm100, "memory: 64\n")
 
-	s.must(os.Remove(s.Tree + "/gitops.cfg"))
+	s.must(os.Remove(s.Tree.Path("gitops.cfg")))
 	for reconcile.Read(s.Tree, definitions.GitOpsFile).State != "" {
 		s.must(ctx.Err())
 		time.Sleep(20 * time.Millisecond)

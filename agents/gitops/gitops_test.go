@@ -18,6 +18,7 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/plan"
 	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/gitenv"
 	"etcpve/fixtures/mounted"
 	"etcpve/fixtures/programs"
@@ -64,7 +65,7 @@ func newSite(t *testing.T, programs ...string) *site {
 	}
 	s := &site{T: t, dir: t.TempDir()}
 	mounted.Start(t, s.dir+"/pve", "n1")
-	s.Agent = &Agent{Tree: s.dir + "/pve", Node: "n1", Program: program, Cache: s.dir + "/cache", Log: slog.New(slog.DiscardHandler),
+	s.Agent = &Agent{Tree: pvefs.At(s.dir + "/pve"), Node: "n1", Program: program, Cache: s.dir + "/cache", Log: slog.New(slog.DiscardHandler),
 		Plan: func(_ context.Context, files map[string][]byte) (r plan.Result, _ error) {
 			for _, path := range slices.Sorted(maps.Keys(files)) {
 				r.Steps = append(r.Steps, plan.Step{Text: "a step for " + path})
@@ -179,7 +180,7 @@ func TestCommitsAreAppliedAndBadOnesChangeNothing(t *testing.T) {
 	first := s.push(vm100, "memory: 32\n", "README.md", "hello", "priv/shadow.cfg", "x", "gitops.cfg", "url: /elsewhere\n", "corosync.conf", "x")
 	s.syncs("applied", "commit: "+first, "ignored: README.md", "ignored: priv", "drift: added user.cfg")
 	s.has(vm100, "memory: 32\n", "user.cfg", "group:local:::\n", "README.md", "", "priv/shadow.cfg", "", "corosync.conf", "")
-	s.must(os.Remove(s.Tree + "/user.cfg"))
+	s.must(os.Remove(s.Tree.Path("user.cfg")))
 
 	bad := s.push(vm100, "memory: lots\n", vm101, "memory: 32\n")
 	for range 2 {
@@ -245,7 +246,7 @@ func TestSettings(t *testing.T) {
 	s.has(vm100, "memory: 32\n", vm101, "")
 
 	s.write("pve/"+stateFile, `{"format": 2}`)
-	s.syncs("failed", "has format 2")
+	s.syncs("failed", "format 2 is that of a newer release")
 }
 
 func TestForcePushes(t *testing.T) {
@@ -283,7 +284,7 @@ func TestLocalChanges(t *testing.T) {
 
 	s.write("pve/"+vm100, "memory: 64\n"+filled)
 	s.write("pve/"+vm101, "cipassword: secret\nmemory: 16\n")
-	s.must(os.Remove(s.Tree + "/datacenter.cfg"))
+	s.must(os.Remove(s.Tree.Path("datacenter.cfg")))
 	s.syncs("applied", "drift: removed datacenter.cfg", "drift: changed "+vm100, "drift: added "+vm101)
 
 	s.configure("path: pve\nlocal-changes: overwrite\n")
@@ -403,7 +404,7 @@ func TestACommitThatWasCutShortAfterItsRemovalGoesOn(t *testing.T) {
 		s.must(err)
 		state.Freed = freedVMIDs{100: nil}
 		s.must(s.saveState(&state))
-		s.must(os.Remove(s.Tree + "/" + vm100))
+		s.must(os.Remove(s.Tree.Path(vm100)))
 	}
 	cutShort() // and the branch is forced back
 	s.syncs("applied", "commit: "+first)
@@ -543,7 +544,7 @@ func TestAStateOfAnOlderReleaseGetsIdentities(t *testing.T) {
 	st, _ := s.readState()
 	st.HasIdentities = false
 	s.must(s.saveState(&st))
-	s.must(os.Remove(s.Tree + "/" + identitiesFile))
+	s.must(os.Remove(s.Tree.Path(identitiesFile)))
 	s.syncs("applied")
 	record, err := inventory.Load(s.Tree, 100)
 	s.must(err)
@@ -610,14 +611,14 @@ func TestARenumberingIsPushedAsOneCommit(t *testing.T) {
 func TestACommitTakesNoGuestFromANodeThatIsOffline(t *testing.T) {
 	const onN2, members = "nodes/n2/qemu-server/100.conf", `{"nodename":"n1","cluster":{"name":"c","quorate":1},"nodelist":{"n1":{"online":1},"n2":{"online":%d}}}`
 	s := newSite(t)
-	mounted.ShowMembers(t, s.Tree, fmt.Sprintf(members, 0))
+	mounted.ShowMembers(t, s.Tree.Dir(), fmt.Sprintf(members, 0))
 	s.push(onN2, "memory: 32\n")
 	s.syncs("applied")
 	s.sh("git rm -q " + onN2)
 	head := s.push(vm100, "memory: 32\n")
 	s.syncs("pending", "node n2, which is offline")
 	s.has(onN2, "memory: 32\n", vm100, "")
-	mounted.ShowMembers(t, s.Tree, fmt.Sprintf(members, 1))
+	mounted.ShowMembers(t, s.Tree.Dir(), fmt.Sprintf(members, 1))
 	s.syncs("applied", "commit: "+head)
 	s.has(onN2, "", vm100, "memory: 32\n")
 }

@@ -38,7 +38,7 @@ func (r *round) isLeaving(vmid uint32) bool {
 	if r.identities.Guests[vmid].ID == "" {
 		return false
 	}
-	tree := view.Dir(r.Tree)
+	tree := view.Of(r.Tree)
 	g, found, err := tree.Locate(vmid)
 	if err != nil {
 		return true

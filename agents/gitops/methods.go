@@ -18,7 +18,7 @@ import (
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/schema"
 	keyvalues "etcpve/cfs/format/settings"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // credentialFiles are the files in privateDir, by the parameter that sets each.
@@ -88,7 +88,7 @@ func (a *Agent) changeSettings(ctx context.Context, c *method.Call) error {
 			}
 		}
 	}
-	return draft.Edit(ctx, filepath.Join(a.Tree, definitions.GitOpsFile), 0o640, edit)
+	return a.Tree.Edit(ctx, definitions.GitOpsFile, edit)
 }
 
 // applyPlan asks the server for the head of the branch, because the plan is as old as the last fetch.
@@ -113,9 +113,8 @@ func (a *Agent) applyPlan(ctx context.Context, c *method.Call) error {
 	if err != nil {
 		return err
 	}
-	path := filepath.Join(a.Tree, definitions.GitOpsFile)
 	if planned := c.Values["commit"]; fetched.Head != planned {
-		_ = os.Chtimes(path, time.Time{}, time.Now()) // starts a round; else the new plan comes after the interval
+		_ = os.Chtimes(a.Tree.Path(definitions.GitOpsFile), time.Time{}, time.Now()) // starts a round; else the new plan comes after the interval
 		return &method.Refusal{Status: http.StatusConflict,
 			Text: fmt.Sprintf("nothing was applied, because the branch has moved from commit %s to %s: read the new plan", short(planned), short(fetched.Head))}
 	}
@@ -123,7 +122,7 @@ func (a *Agent) applyPlan(ctx context.Context, c *method.Call) error {
 	if err != nil {
 		return err
 	}
-	return draft.SaveOver(path, config, []byte(applying), 0o640)
+	return a.Tree.SaveOver(definitions.GitOpsFile, config, []byte(applying))
 }
 
 // withChanges returns gitops.cfg with some settings changed, or deleted if their value is "". It
@@ -147,19 +146,19 @@ func (a *Agent) withChanges(text string, changes map[string]string) (string, err
 
 // saveCredential writes a file in privateDir, or removes it if there is no content.
 func (a *Agent) saveCredential(name, content string) error {
-	path := filepath.Join(a.Tree, privateDir, name)
+	path := filepath.Join(privateDir, name)
 	if content == "" {
-		return removeIfPresent(path)
+		return pvefs.IgnoreMissing(a.Tree.Remove(path))
 	}
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+	if err := a.Tree.MkdirAll(filepath.Dir(path)); err != nil {
 		return err
 	}
-	return draft.Save(path, []byte(strings.TrimSpace(content)+"\n"), 0o600)
+	return a.Tree.Save(path, []byte(strings.TrimSpace(content)+"\n"))
 }
 
 // stopFollowing also deletes the token, which would otherwise be sent to the next repository's server.
 func (a *Agent) stopFollowing(context.Context, *method.Call) error {
-	if err := removeIfPresent(filepath.Join(a.Tree, definitions.GitOpsFile)); err != nil {
+	if err := pvefs.IgnoreMissing(a.Tree.Remove(definitions.GitOpsFile)); err != nil {
 		return err
 	}
 	return a.saveCredential(gitcall.TokenFile, "")

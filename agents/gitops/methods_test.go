@@ -3,7 +3,6 @@ package gitops
 import (
 	"errors"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -14,7 +13,7 @@ import (
 
 func TestMethodsEditTheSettingsAndTheCredentials(t *testing.T) {
 	tree := resttest.NewTree(t)
-	s := tree.Serve((&Agent{Tree: tree.Dir}).Methods())
+	s := tree.Serve((&Agent{Tree: tree.Mount}).Methods())
 	const denied = `null,"message":"Permission check failed`
 	s.WantInPerson([][3]string{
 		{"GET /etcpve/gitops", `{}`, denied},
@@ -31,7 +30,7 @@ func TestMethodsEditTheSettingsAndTheCredentials(t *testing.T) {
 	}
 	s.WantInPerson([][3]string{{"DELETE /etcpve/gitops", `null}`, denied}, {"DELETE /etcpve/gitops", `null}`, ""}})
 	for _, name := range []string{"gitops.cfg", "priv/gitops/token"} {
-		if _, err := os.Stat(filepath.Join(tree.Dir, name)); !os.IsNotExist(err) {
+		if _, err := os.Stat(tree.Mount.Path(name)); !os.IsNotExist(err) {
 			t.Errorf("%s: got %v, want it removed", name, err)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -220,11 +219,11 @@ func (r *round) changesTo(ctx context.Context, files treesync.Files) ([]treesync
 // compare merges some files into the tree, and adds those that it leaves alone to r.skipped.
 func (r *round) compare(files treesync.Files, o treesync.Options) ([]treesync.Change, error) {
 	o.Skip = func(path, reason string) { r.skipped = append(r.skipped, path+" ("+reason+")") }
-	changes, err := treesync.Changes(os.DirFS(r.Tree), files, o)
+	changes, err := treesync.Changes(r.Tree, files, o)
 	if _, isBad := errors.AsType[*refs.RefusedError](err); isBad {
 		err = refusal{err}
 	}
-	after := view.Dir(r.Tree).With(treesync.Batch(changes))
+	after := view.Of(r.Tree).With(treesync.Batch(changes))
 	return slices.DeleteFunc(changes, func(c treesync.Change) bool { return r.isPowerUnderHA(c) && isPowerUnderHA(after, c) }), err
 }
 
@@ -335,8 +334,8 @@ func (r *round) commit(ctx context.Context, changes []treesync.Change, v revisio
 	files, identities := treesync.Batch(changes), r.identities.After(base, s.Files, changes)
 	next.revision, next.HasIdentities = v, true
 	files[stateFile] = next.encode()
-	if stored, _ := r.readFile(identitiesFile); !bytes.Equal(stored, encodeIdentities(identities)) {
-		files[identitiesFile] = encodeIdentities(identities)
+	if stored, _ := r.readFile(identitiesFile); !bytes.Equal(stored, identitiesRecord.Encode(identities)) {
+		files[identitiesFile] = identitiesRecord.Encode(identities)
 	}
 	paths := []byte(strings.Join(treesync.Files(s.Files).Paths(), "\n") + "\n")
 	if stored, _ := r.readFile(pathsFile); !bytes.Equal(stored, paths) {

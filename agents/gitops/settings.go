@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"etcpve/cfs/format/rules/refs"
 	"etcpve/cfs/format/schema"
 	keyvalues "etcpve/cfs/format/settings"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // settings are the content of gitops.cfg.
@@ -39,7 +39,7 @@ func (a *Agent) parseSettings(content []byte) (s settings, err error) {
 	s = settings{
 		Repository: gitcall.Repository{
 			URL: get("url"), Branch: cmp.Or(get("branch"), "main"), Path: strings.TrimPrefix(strings.TrimSuffix(get("path"), "/"), "./"), Username: get("username"),
-			SignedOnly: schema.IsTrue(get("signed-only"), false), Secrets: filepath.Join(a.Tree, privateDir), Cache: a.Cache, Program: a.Program,
+			SignedOnly: schema.IsTrue(get("signed-only"), false), Secrets: a.Tree.Path(privateDir), Cache: a.Cache, Program: a.Program,
 		},
 		planOnly: get("mode") == "plan", localChanges: get("local-changes"), interval: defaultInterval, nodes: schema.SplitList(get("nodes")),
 	}
@@ -62,7 +62,7 @@ func (a *Agent) parseSettings(content []byte) (s settings, err error) {
 }
 
 // proxyFor returns the URL of the HTTP proxy for a server, or "".
-func proxyFor(tree, server string) (string, error) {
+func proxyFor(tree pvefs.Tree, server string) (string, error) {
 	request, err := http.NewRequest(http.MethodGet, server, nil)
 	if err != nil {
 		return "", err

@@ -2,19 +2,16 @@ package gitops
 
 import (
 	"crypto/ed25519"
-	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
-	"path/filepath"
 	"strings"
 
 	"golang.org/x/crypto/ssh"
 
 	"etcpve/agents/gitops/gitcall"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // The agent's files in the tree.
@@ -24,14 +21,12 @@ const (
 	pathsFile  = privateDir + "/paths" // the files of the applied commit, for when a force push has removed that commit
 )
 
-// stateFormat is the number of the state file's format.
-const stateFormat = 1
+var stateRecord = pvefs.Record[state]{Name: stateFile, Format: 1, Remedy: "remove the file to reset the GitOps state", Indent: " "}
 
 // A state is the content of stateFile. It is written in the transaction of each commit, and only
 // over what the writer has read. So a commit is applied once, and a node that was replaced applies none.
 type state struct {
-	Format int    `json:"format"`
-	Node   string `json:"node"` // follows the repository
+	Node string `json:"node"` // follows the repository
 
 	Origin string `json:"origin,omitempty"` // URL and branch of Commit
 	Path   string `json:"path,omitempty"`
@@ -54,31 +49,24 @@ type revision struct {
 
 // readFile returns nil for a missing file.
 func (a *Agent) readFile(path string) ([]byte, error) {
-	content, err := os.ReadFile(filepath.Join(a.Tree, path))
+	content, err := a.Tree.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	return content, err
 }
 
-func (a *Agent) readState() (s state, err error) {
-	if s.text, err = a.readFile(stateFile); err != nil || len(s.text) == 0 {
-		return s, err
+func (a *Agent) readState() (state, error) {
+	text, err := a.readFile(stateFile)
+	if err != nil {
+		return state{}, err
 	}
-	if err := json.Unmarshal(s.text, &s); err != nil {
-		return s, fmt.Errorf("%s: %w; remove the file to reset the GitOps state", stateFile, err)
-	}
-	if s.Format != stateFormat {
-		return s, fmt.Errorf("%s has format %d, and this version reads format %d", stateFile, s.Format, stateFormat)
-	}
-	return s, nil
+	s, err := stateRecord.Parse(text)
+	s.text = text
+	return s, err
 }
 
-func (s state) encode() []byte {
-	s.Format = stateFormat
-	text, _ := json.MarshalIndent(s, "", " ") // strings and numbers always encode
-	return append(text, '\n')
-}
+func (s state) encode() []byte { return stateRecord.Encode(s) }
 
 // saveState replaces the state, unless another node has done so since it was read.
 func (a *Agent) saveState(s *state) error {
@@ -86,10 +74,10 @@ func (a *Agent) saveState(s *state) error {
 	if string(text) == string(s.text) {
 		return nil
 	}
-	if err := os.MkdirAll(filepath.Join(a.Tree, privateDir), 0o700); err != nil {
-		return draft.Explain(err)
+	if err := a.Tree.MkdirAll(privateDir); err != nil {
+		return pvefs.Explain(err)
 	}
-	if err := draft.SaveOver(filepath.Join(a.Tree, stateFile), s.text, text, 0o600); err != nil {
+	if err := a.Tree.SaveOver(stateFile, s.text, text); err != nil {
 		return fmt.Errorf("%s: %w", stateFile, err)
 	}
 	s.text = text
@@ -104,7 +92,7 @@ func (a *Agent) publicKey() (string, error) {
 		_, private, _ := ed25519.GenerateKey(nil) // the system's random source does not fail
 		block, _ := ssh.MarshalPrivateKey(private, "")
 		key = pem.EncodeToMemory(block)
-		err = draft.SaveOver(filepath.Join(a.Tree, path), nil, key, 0o600)
+		err = a.Tree.SaveOver(path, nil, key)
 	}
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", path, err)

@@ -114,7 +114,7 @@ mknod whiteout c 0 0; mknod null c 1 3; chown 100000:100000 whiteout null`
 // Another task could begin in such a gap.
 func (n *node) lockForBackup(work job.Job) func(context.Context, string) error {
 	n.must(work.SetLock(context.Background(), n.vmid, "backup"))
-	path := filepath.Join(n.tree, work.Path(n.vmid))
+	path := n.tree.Path(work.Path(n.vmid))
 	locked, err := os.Stat(path)
 	n.must(err)
 	return func(_ context.Context, phase string) error {

@@ -24,7 +24,7 @@ func TestAProgramComesBackByItsPolicy(t *testing.T) {
 	n.await("reason: its init process exited with status 3")
 	n.must(os.WriteFile(filepath.Join(root, "etc/seen"), nil, 0o644))
 	n.until("it is off for good", func() bool {
-		text, err := os.ReadFile(power.Path(n.tree, n.vmid))
+		text, err := os.ReadFile(n.tree.Path(power.Path(n.vmid)))
 		return err == nil && string(text) == "stopped\n"
 	})
 	n.await("guest: stopped")

@@ -56,7 +56,7 @@ func TestANodeAsksForTheAddressOfAProgram(t *testing.T) {
 	}
 	n.expect("ip addr show lo | grep -o 127.0.0.1/8", "127.0.0.1/8")
 	n.stop()
-	n.must(os.Remove(filepath.Join(n.tree, fmt.Sprintf(".status/nodes/n1/lxc/%d.conf", n.vmid))))
+	n.must(os.Remove(n.tree.Path(fmt.Sprintf(".status/nodes/n1/lxc/%d.conf", n.vmid))))
 	n.begin()
 	n.await("address: net0 10.9.8.20/24")
 

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"etcpve/agents/lxc/nic"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/cfs/layout/statefile"
 )
 
@@ -25,7 +25,7 @@ func (a *Agent) leaseFile(vmid uint32, key string) string {
 // loadLease returns a lease without an address if the NIC has none.
 func loadLease(file string) (l storedLease, err error) {
 	if err := statefile.Load(file, leaseFormat, &l); err != nil {
-		return storedLease{}, draft.IgnoreMissing(err)
+		return storedLease{}, pvefs.IgnoreMissing(err)
 	}
 	return l, nil
 }

@@ -33,12 +33,13 @@ import (
 	"etcpve/agents/lxc/record"
 	"etcpve/agents/storage"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Options say where and for whom an agent works. Tree, Node, Storages and Log are
 // required.
 type Options struct {
-	Tree     string      // where the cluster file system is mounted
+	Tree     pvefs.Tree  // where the cluster file system is mounted
 	Node     string      // the local node
 	RunDir   string      // for records and logs; default /run/pve-lxc
 	Locks    string      // for the node's guest locks; default /run/lock/lxc
@@ -179,7 +180,7 @@ func (a *Agent) records() record.Dir { return record.Dir(a.RunDir) }
 // files are the configurations of the node's containers, for an agent that has the lock
 // of the container already and tries again by itself where the tree is away.
 func (a *Agent) files() conf.Files {
-	return conf.Files{Tree: a.Tree, Node: a.Node, Kind: layout.LXC, Patience: conf.Impatient}
+	return conf.Files{Tree: a.Tree, Node: a.Node, Kind: layout.LXC}
 }
 
 // locking is files with the node's locks of guests, for callers that hold none.

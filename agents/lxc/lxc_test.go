@@ -19,7 +19,7 @@ import (
 	"etcpve/agents/lxc/cgroup"
 	"etcpve/agents/lxc/record"
 	"etcpve/agents/storage"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/await"
 	"etcpve/fixtures/mounted"
 	"etcpve/fixtures/programs"
@@ -31,11 +31,12 @@ import (
 // it. Its containers are real.
 type node struct {
 	testing.TB
-	tree, run, images string
-	vmid              uint32
-	program           string
-	log               *lines
-	stop              func()
+	tree        pvefs.Tree
+	run, images string
+	vmid        uint32
+	program     string
+	log         *lines
+	stop        func()
 }
 
 // lines keeps a log for who wants to know why a test failed.
@@ -88,7 +89,7 @@ func newNode(t testing.TB) *node {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := &node{TB: t, tree: mounted.Node(t, "n1"), run: t.TempDir(), images: t.TempDir(), log: &lines{}, program: program}
+	n := &node{TB: t, tree: pvefs.At(mounted.Node(t, "n1")), run: t.TempDir(), images: t.TempDir(), log: &lines{}, program: program}
 	n.vmid = vmids.Reserve(t)
 	for _, dir := range []string{filepath.Dir(n.images), n.images} {
 		n.must(os.Chmod(dir, 0o755)) // a container's root looks up its own files
@@ -108,7 +109,7 @@ func (n *node) must(err error) {
 
 func (n *node) write(path, text string) {
 	n.Helper()
-	n.must(draft.Save(filepath.Join(n.tree, path), []byte(text), 0o640))
+	n.must(n.tree.Save(path, []byte(text)))
 }
 
 func (n *node) new() *Agent {
@@ -197,7 +198,7 @@ func (n *node) power(s power.State) {
 
 // status is what the agent says of the container.
 func (n *node) status() string {
-	text, err := os.ReadFile(filepath.Join(n.tree, fmt.Sprintf(".status/nodes/n1/lxc/%d.conf", n.vmid)))
+	text, err := os.ReadFile(n.tree.Path(fmt.Sprintf(".status/nodes/n1/lxc/%d.conf", n.vmid)))
 	if err != nil {
 		return ""
 	}
@@ -306,7 +307,7 @@ func TestEndsOfAContainer(t *testing.T) {
 
 	n.halt("poweroff")
 	n.await("guest: stopped")
-	if text, err := os.ReadFile(power.Path(n.tree, n.vmid)); err != nil || string(text) != "stopped\n" {
+	if text, err := os.ReadFile(n.tree.Path(power.Path(n.vmid))); err != nil || string(text) != "stopped\n" {
 		t.Errorf("power: %q, %v", text, err)
 	}
 }

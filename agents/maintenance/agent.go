@@ -19,6 +19,7 @@ import (
 	"etcpve/agents/maintenance/plan"
 	"etcpve/cfs/format/maintenance"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // How often the agent looks again while it waits, and while the node is merely drained.
@@ -32,8 +33,9 @@ const maxRounds = 1000
 
 // Options say where the agent and the methods work. All are required.
 type Options struct {
-	Tree, Node string
-	Log        *slog.Logger
+	Tree pvefs.Tree
+	Node string
+	Log  *slog.Logger
 
 	// Use calls an API method of any domain.
 	Use func(ctx context.Context, verb, path string, c *method.Call) (any, error)

@@ -3,7 +3,6 @@ package maintenance
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"reflect"
 
 	"etcpve/agents/guest/guestkit"
@@ -16,7 +15,6 @@ import (
 	"etcpve/cfs/format/report"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
 )
 
 // The commands of HA's manager for a node's maintenance mode.
@@ -59,8 +57,8 @@ func (a *Agent) Apply(ctx context.Context, _ string, action *plan.Action) error 
 
 // editRecord changes the record of a node by compare-and-swap.
 func (o Options) editRecord(ctx context.Context, node string, change func(*maintenance.Record)) error {
-	return draft.Edit(ctx, filepath.Join(o.Tree, maintenance.RecordPath(node)), 0o640, func(text string) (string, error) {
-		r, err := maintenance.ParseRecord(node, text)
+	return o.Tree.Edit(ctx, maintenance.RecordPath(node), func(text string) (string, error) {
+		r, err := maintenance.RecordFile(node).Parse([]byte(text))
 		change(&r)
 		return string(r.Encode()), err
 	})

@@ -3,7 +3,6 @@ package maintenance
 import (
 	"errors"
 	"os"
-	"path/filepath"
 	"slices"
 	"testing"
 
@@ -11,13 +10,14 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/maintenance/plan"
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestAnUpdateWaitsForWhatTheListOfProblemsDoesNotShowYet(t *testing.T) {
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	c := &cluster{options: Options{Tree: tree}, desired: Desired{Desired: plan.Desired{Node: "n1"}}}
 	publish := func(node string, r reconcile.Report) error {
-		return errors.Join(os.MkdirAll(filepath.Join(tree, ".status/nodes", node), 0o755), reconcile.Publisher{Tree: tree, Node: node}.Publish(r, nil))
+		return errors.Join(os.MkdirAll(tree.Path(".status/nodes", node), 0o755), reconcile.Publisher{Tree: tree, Node: node}.Publish(r, nil))
 	}
 	expect := func(err error, want ...string) {
 		t.Helper()
@@ -28,7 +28,7 @@ func TestAnUpdateWaitsForWhatTheListOfProblemsDoesNotShowYet(t *testing.T) {
 		}
 	}
 	const members = `{"nodename":"n1","cluster":{"name":"c","quorate":1},"nodelist":{"n1":{"online":1},"n2":{"online":1}}}`
-	expect(errors.Join(os.WriteFile(filepath.Join(tree, ".members"), []byte(members), 0o600), publish("n1", problem.EntriesReport("n1", nil, nil))),
+	expect(errors.Join(os.WriteFile(tree.Path(".members"), []byte(members), 0o600), publish("n1", problem.EntriesReport("n1", nil, nil))),
 		"Node n2 is not checked, because its agent 'alerts' is not running", "the node has not activated its storages yet")
 
 	storages := reconcile.Report{Path: "nodes/n1/" + storage.File, Content: []byte{}, Lines: []reconcile.Line{{Key: "storage nfs", Value: "inactive"}, {Key: "storage local", Value: "active"}}}

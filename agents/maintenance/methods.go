@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,7 +23,6 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
 )
 
 // Table returns the methods. Proxmox VE has none of them.
@@ -73,7 +71,7 @@ func Table(o Options) []method.Method {
 }
 
 func (o Options) editFile(ctx context.Context, change func(*section.Document) error) error {
-	return draft.Edit(ctx, filepath.Join(o.Tree, maintenance.File), 0o640, func(text string) (string, error) {
+	return o.Tree.Edit(ctx, maintenance.File, func(text string) (string, error) {
 		file := section.ParseDocument(text, "")
 		err := change(file)
 		return file.String(), err
@@ -82,7 +80,7 @@ func (o Options) editFile(ctx context.Context, change func(*section.Document) er
 
 // desiredFor reads the files on behalf of the node that a call names.
 func (o Options) desiredFor(c *method.Call) (Desired, error) {
-	d, err := readDesired(view.Dir(o.Tree), cmp.Or(c.Values["node"], o.Node))
+	d, err := readDesired(view.Of(o.Tree), cmp.Or(c.Values["node"], o.Node))
 	if _, isMember := d.Records[d.Node]; err == nil && !isMember {
 		err = method.BadParameter(map[string]string{"node": fmt.Sprintf("no such cluster node '%s'", d.Node)})
 	}

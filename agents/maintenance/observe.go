@@ -58,7 +58,7 @@ type cluster struct {
 }
 
 func (o Options) readCluster(d Desired) (c *cluster, err error) {
-	c = &cluster{Observed: plan.Observed{Now: time.Now(), Nodes: map[string]plan.Node{}}, options: o, desired: d, tree: view.Dir(o.Tree)}
+	c = &cluster{Observed: plan.Observed{Now: time.Now(), Nodes: map[string]plan.Node{}}, options: o, desired: d, tree: view.Of(o.Tree)}
 	m, e1 := c.tree.Members()
 	status, e2 := hafiles.Tree{Root: o.Tree}.Status()
 	if err := cmp.Or(e1, e2, c.readHA(status)); err != nil {

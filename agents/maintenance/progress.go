@@ -30,7 +30,7 @@ type nodeStatus struct {
 
 func (o Options) statusOf(d Desired, node string) (s nodeStatus) {
 	document := reconcile.Read(o.Tree, "nodes/"+node+"/"+maintenance.File)
-	m, err := view.Dir(o.Tree).Members()
+	m, err := view.Of(o.Tree).Members()
 	switch {
 	case err != nil:
 		return nodeStatus{string(reconcile.Unknown), []string{err.Error()}}
@@ -70,7 +70,7 @@ func (o Options) follow(ctx context.Context, c *method.Call, look func(Desired) 
 	}
 	var shown []string
 	for lastRead := time.Now(); ; {
-		d, err := readDesired(view.Dir(o.Tree), o.Node)
+		d, err := readDesired(view.Of(o.Tree), o.Node)
 		if err == nil {
 			node, err := look(d)
 			if node == "" || err != nil {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"path"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,7 +21,6 @@ import (
 	"etcpve/cfs/format/maintenance"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
 )
 
 // shutdownTimeout is the default number of seconds after which each node powers off.
@@ -30,8 +28,8 @@ const shutdownTimeout = 600
 
 // editShutdown changes the record of the shutdown by compare-and-swap.
 func (o Options) editShutdown(ctx context.Context, change func(*maintenance.ClusterShutdown)) error {
-	return draft.Edit(ctx, filepath.Join(o.Tree, maintenance.ShutdownFile), 0o600, func(text string) (string, error) {
-		s, err := maintenance.ParseShutdown(text)
+	return o.Tree.Edit(ctx, maintenance.ShutdownFile, func(text string) (string, error) {
+		s, err := maintenance.ShutdownRecord.Parse([]byte(text))
 		change(&s)
 		return s.Encode(), err
 	})
@@ -131,7 +129,7 @@ func (a *Agent) watchShutdown(ctx context.Context, changed chan<- struct{}) {
 
 // stepShutdown takes one step, if the node takes part in a shutdown.
 func (a *Agent) stepShutdown(ctx context.Context) (step plan.ShutdownStep, takesPart bool, err error) {
-	s, err := maintenance.ReadShutdown(view.Dir(a.Tree))
+	s, err := maintenance.ShutdownRecord.Read(view.Of(a.Tree))
 	if _, takesPart = s.Nodes[a.Node]; !takesPart {
 		return step, false, err
 	}

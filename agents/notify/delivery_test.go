@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/notification"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // deliverTo sends a mail to a server that gives two answers: to the mail's content, and to QUIT.
@@ -108,7 +109,7 @@ func TestAWebhookIsDeliveredOnlyWithItsBody(t *testing.T) {
 	defer web.Close()
 	for code, isDelivered := range map[string]bool{"301": false, "302": false, "303": false, "307": true, "308": true} {
 		hook := target{kind: "webhook", values: map[string][]string{"method": {"post"}, "url": {web.URL + "/" + code}, "body": {"aGk="}}}
-		err := Service{Tree: t.TempDir()}.webhook(t.Context(), hook, notification.Event{})
+		err := Service{Tree: pvefs.At(t.TempDir())}.webhook(t.Context(), hook, notification.Event{})
 		if (err == nil) != isDelivered || err != nil && (!strings.Contains(err.Error(), web.URL) || strings.Contains(err.Error(), "secret-token")) {
 			t.Errorf("%s: got %v; want delivered %t, or else the new server without its path", code, err, isDelivered)
 		}

@@ -22,7 +22,7 @@ func TestAnExpressionDecidesWhatIsDelivered(t *testing.T) {
 	defer hook.Close()
 	tree := resttest.NewTree(t)
 	tree.Put(file, "webhook: hook\n\tmethod post\n\turl "+hook.URL+"\n\nmatcher: some\n\tmatch-severity info\n\tinvert-match 1\n\ttarget hook\n")
-	service := Service{Tree: tree.Dir, Node: "n1", Run: &office{}}
+	service := Service{Tree: tree.Mount, Node: "n1", Run: &office{}}
 	const at, invalid = "/cluster/notifications/matchers/some", `null,"message":"Parameter verification failed.\n","errors":{"expression":"`
 	indented := url.QueryEscape(strings.ReplaceAll(errorsButBackups, "[", "[\n  "))
 	s := tree.Serve(Table(service))
@@ -57,7 +57,7 @@ func TestAnInvalidExpressionStopsOnlyItsMatcher(t *testing.T) {
 	}
 	tree := resttest.NewTree(t)
 	tree.Put(file, config)
-	targets, err := Service{Tree: tree.Dir}.targetsFor(notification.Event{Fields: map[string]string{"type": "fencing"}})
+	targets, err := Service{Tree: tree.Mount}.targetsFor(notification.Event{Fields: map[string]string{"type": "fencing"}})
 	if len(targets) != 1 || targets[0].id != "tb" || err == nil || !strings.Contains(err.Error(), "matcher 'future'") {
 		t.Errorf("got %v, %v; want the target tb, and an error about the other matcher", targets, err)
 	}

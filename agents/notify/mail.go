@@ -30,7 +30,7 @@ import (
 // receivers are the addresses that a target names, and those of the users it names.
 func (s Service) receivers(t target) ([]string, error) {
 	to := slices.Clone(t.values["mailto"])
-	known, err := view.Dir(s.Tree).Users()
+	known, err := view.Of(s.Tree).Users()
 	if err != nil {
 		return nil, err
 	}
@@ -112,7 +112,7 @@ func (s Service) mail(ctx context.Context, t target, e notification.Event) error
 	if err != nil {
 		return err
 	}
-	options, _ := view.Dir(s.Tree).Datacenter() // without it, nothing is set
+	options, _ := view.Of(s.Tree).Datacenter() // without it, nothing is set
 	from := cmp.Or(t.get("from-address"), options.Get("email_from"), "root")
 	text, err := letter(t, e, s.withDomain(from), to)
 	if err != nil {

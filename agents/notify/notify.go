@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -17,7 +16,7 @@ import (
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // The files, relative to the cluster file system. What root alone may read is in the second.
@@ -28,7 +27,7 @@ const (
 
 // A Service sends what has happened where it is wanted.
 type Service struct {
-	Tree string
+	Tree pvefs.Tree
 	Node string
 	Run  Runner
 
@@ -59,8 +58,8 @@ func (t target) get(key string) string {
 
 func (t target) off() bool { return t.get("disable") == "1" }
 
-func read(tree, name string, of *section.Definition) ([]section.Parsed, error) {
-	text, err := treefile.ReadFile(filepath.Join(tree, name))
+func read(tree pvefs.Tree, name string, of *section.Definition) ([]section.Parsed, error) {
+	text, err := tree.ReadFile(name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -151,7 +150,7 @@ func (s Service) Mail(ctx context.Context, to []string, e notification.Event) er
 
 // isUser reports whether a name is a user's, and no address.
 func (s Service) isUser(name string) (bool, error) {
-	known, err := view.Dir(s.Tree).Users()
+	known, err := view.Of(s.Tree).Users()
 	return err == nil && known.Users[name] != nil, err
 }
 
@@ -185,8 +184,8 @@ func (s Service) send(ctx context.Context, t target, e notification.Event) error
 	return nil
 }
 
-func readNodes(tree string) (names []string, err error) {
-	entries, err := treefile.ReadDir(filepath.Join(tree, "nodes"))
+func readNodes(tree pvefs.Tree) (names []string, err error) {
+	entries, err := tree.ReadDir("nodes")
 	for _, e := range entries {
 		names = append(names, e.Name())
 	}

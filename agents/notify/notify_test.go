@@ -25,6 +25,7 @@ import (
 	"etcpve/agents/kit/notification"
 	"etcpve/agents/rest/resttest"
 	"etcpve/cfs/format/section"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
@@ -60,7 +61,7 @@ func TestOnlyTargetsThatCanDeliverCountAsNotified(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		got, err := Service{Tree: dir, Node: "n1"}.listNotified(t.Context(), nil)
+		got, err := Service{Tree: pvefs.At(dir), Node: "n1"}.listNotified(t.Context(), nil)
 		if err != nil || fmt.Sprint(got) != c.want {
 			t.Errorf("%s: got %v, %v; want %s", name, got, err, c.want)
 		}
@@ -83,7 +84,7 @@ func TestTargetsAreDefinedAndTold(t *testing.T) {
 		asked <- r.Method + " " + r.URL.String() + " " + r.Header.Get("X-Gotify-Key") + r.Header.Get("X-Key") + " " + string(body)
 	}))
 	defer web.Close()
-	service := Service{Tree: tree.Dir, Node: "n1", Run: letters}
+	service := Service{Tree: tree.Mount, Node: "n1", Run: letters}
 	s := tree.Serve(Table(service))
 	plain := func(text string) string { return base64.StdEncoding.EncodeToString([]byte(text)) }
 	const at = "/cluster/notifications"
@@ -156,7 +157,7 @@ func TestLettersGoToAServer(t *testing.T) {
 	_, port, _ := net.SplitHostPort(l.Addr().String())
 	tree := resttest.NewTree(t)
 	tree.Put("notifications.cfg", fmt.Sprintf("smtp: one\n\tserver 127.0.0.1\n\tport %s\n\tmode insecure\n\tfrom-address a@example.org\n\tmailto b@example.org\n", port))
-	if err := (Service{Tree: tree.Dir, Node: "n1"}).Test(t.Context(), "one"); err != nil {
+	if err := (Service{Tree: tree.Mount, Node: "n1"}).Test(t.Context(), "one"); err != nil {
 		t.Fatal(err)
 	}
 	if got := <-heard; !strings.Contains(got, "MAIL FROM:<a@example.org>") || !strings.Contains(got, "RCPT TO:<b@example.org>") || !strings.Contains(got, "Subject: Test notification") {
@@ -199,7 +200,7 @@ func TestTheBuiltinMatcherIsChanged(t *testing.T) {
 	tree := resttest.NewTree(t)
 	tree.Put(templates+"/fencing-subject.txt.hbs", "{{ hostname }}: {{title}}\n")
 	tree.Put(templates+"/fencing-body.txt.hbs", "{{#if message}}{{message}}{{/if}}")
-	service := Service{Tree: tree.Dir, Node: "n1"}
+	service := Service{Tree: tree.Mount, Node: "n1"}
 	const hooks, matcher = " /cluster/notifications/endpoints/webhook", " /cluster/notifications/matchers/default-matcher"
 	const refused = `null,"message":"Parameter verification failed.\n","errors":{`
 	s := tree.Serve(Table(service))
@@ -238,7 +239,7 @@ func TestTheBuiltinMatcherIsChanged(t *testing.T) {
 func TestMailHasTheSenderOfTheCluster(t *testing.T) {
 	tree := resttest.NewTree(t)
 	tree.Put("datacenter.cfg", "email_from: cluster@example.org\n")
-	s := Service{Tree: tree.Dir, Run: hosttest.New(t, "$ sendmail -B 8BITMIME -f cluster@example.org -- ops@example.org")}
+	s := Service{Tree: tree.Mount, Run: hosttest.New(t, "$ sendmail -B 8BITMIME -f cluster@example.org -- ops@example.org")}
 	tree.Must(s.Mail(t.Context(), []string{"ops@example.org"}, notification.Event{}))
 }
 
@@ -252,7 +253,7 @@ func TestMailWithAnHTMLTemplateAndABrokenOne(t *testing.T) {
 	tree := resttest.NewTree(t)
 	tree.Put(templates+"/test-body.html.hbs", "<b>{{ message }}</b>")
 	tree.Put(templates+"/test-body.txt.hbs", "{{ shout message }}")
-	text, err := letter(target{}, Service{Tree: tree.Dir}.worded(notification.Event{Text: "1 < 2", Fields: map[string]string{"type": "test"}}), "root", nil)
+	text, err := letter(target{}, Service{Tree: tree.Mount}.worded(notification.Event{Text: "1 < 2", Fields: map[string]string{"type": "test"}}), "root", nil)
 	tree.Must(err)
 	m, err := mail.ReadMessage(bytes.NewReader(text))
 	tree.Must(err)
@@ -270,7 +271,7 @@ func TestMailWithAnHTMLTemplateAndABrokenOne(t *testing.T) {
 
 func TestABadURLShowsNoSecret(t *testing.T) {
 	hook := target{values: map[string][]string{"url": {"http://127.0.0.1:{{ secrets.key }}"}}, secrets: map[string][]string{"secret": {"name=key,value=YWJj"}}}
-	if err := (Service{Tree: t.TempDir()}).webhook(t.Context(), hook, notification.Event{}); err == nil || strings.Contains(err.Error(), "abc") {
+	if err := (Service{Tree: pvefs.At(t.TempDir())}).webhook(t.Context(), hook, notification.Event{}); err == nil || strings.Contains(err.Error(), "abc") {
 		t.Error(err)
 	}
 }

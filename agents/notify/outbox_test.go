@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"etcpve/agents/kit/notification"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // An outboxTest has the webhooks "good" and "flaky", which both get every event.
@@ -25,14 +26,14 @@ type outboxTest struct {
 }
 
 func newOutboxTest(t *testing.T) *outboxTest {
-	o := &outboxTest{T: t, service: Service{Tree: t.TempDir(), Node: "n1", Outbox: filepath.Join(t.TempDir(), "outbox")}, received: map[string][]string{}}
+	o := &outboxTest{T: t, service: Service{Tree: pvefs.At(t.TempDir()), Node: "n1", Outbox: filepath.Join(t.TempDir(), "outbox")}, received: map[string][]string{}}
 	server := httptest.NewServer(o)
 	t.Cleanup(server.Close)
 	config := "matcher: default-matcher\n\ttarget good\n\ttarget flaky\n"
 	for _, id := range []string{"good", "flaky"} {
 		config += "\nwebhook: " + id + "\n\tmethod post\n\tbody e3t0aXRsZX19\n\turl " + server.URL + "/" + id + "\n" // {{title}}
 	}
-	if err := os.WriteFile(filepath.Join(o.service.Tree, file), []byte(config), 0o600); err != nil {
+	if err := os.WriteFile(o.service.Tree.Path(file), []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return o
@@ -90,7 +91,7 @@ func TestDeliveryIsRetriedInOrderAfterARestart(t *testing.T) {
 	o.expect("flaky", "one", "two")
 	o.expect("good", "one", "invalid", "two")
 
-	if err := os.Remove(filepath.Join(o.service.Tree, file)); err != nil {
+	if err := os.Remove(o.service.Tree.Path(file)); err != nil {
 		t.Fatal(err)
 	}
 	c := o.deliver(false)
@@ -106,7 +107,7 @@ func TestDeliveryIsRetriedInOrderAfterARestart(t *testing.T) {
 
 func TestAMessageIsSentThoughTheOutboxCannotBeWritten(t *testing.T) {
 	o := newOutboxTest(t)
-	o.service.Outbox = filepath.Join(o.service.Tree, file, "below a file")
+	o.service.Outbox = o.service.Tree.Path(file, "below a file")
 	c := o.deliver(false, "disk full")
 	_ = c.Deliver(t.Context())
 	c.Wait()
@@ -118,7 +119,7 @@ func TestThePublicReasonQuotesNothingOfTheRequest(t *testing.T) {
 		http.Error(w, "Cannot GET "+r.URL.Path, http.StatusBadRequest)
 	}))
 	defer echo.Close()
-	s := Service{Tree: t.TempDir()}
+	s := Service{Tree: pvefs.At(t.TempDir())}
 	if got, want := PublicReason(s.Ping(t.Context(), echo.URL+"/SECRET")), "the server answers 400 Bad Request"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"etcpve/agents/kit/notification"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // playSMTP serves one connection. It expects the lines of a dialogue that begin with "C: ", and
@@ -56,7 +57,7 @@ func TestSMTPLogsInAsTheServerOffers(t *testing.T) {
 		server, port, _ := net.SplitHostPort(l.Addr().String())
 		to := target{values: map[string][]string{"server": {server}, "port": {port}, "mode": {"insecure"}, "username": {"ann"}, "password": {"secret"},
 			"from-address": {"n1@example.org"}, "mailto": {"ops@example.org"}}}
-		if err := (Service{Tree: t.TempDir(), Node: "n1"}).smtp(t.Context(), to, notification.Event{}); err != nil {
+		if err := (Service{Tree: pvefs.At(t.TempDir()), Node: "n1"}).smtp(t.Context(), to, notification.Event{}); err != nil {
 			t.Errorf("%s: %v", offer, err)
 		}
 		<-done

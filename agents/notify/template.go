@@ -11,7 +11,6 @@ import (
 	"etcpve/agents/kit/notification"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/notify/handlebars"
-	"etcpve/cfs/layout/treefile"
 )
 
 // templates is the directory of the cluster's own wordings, as in Proxmox VE.
@@ -23,7 +22,7 @@ func (s Service) worded(e notification.Event) notification.Event {
 	data, mistakes := s.variables(e), ""
 	word := func(part string, format handlebars.Format, builtin string) string {
 		name := filepath.Join(templates, e.Fields["type"]+"-"+part+".hbs")
-		source, err := treefile.ReadFile(filepath.Join(s.Tree, name))
+		source, err := s.Tree.ReadFile(name)
 		if err == nil {
 			var text string
 			if text, err = format.Render(string(source), data); err == nil {

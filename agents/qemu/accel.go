@@ -3,12 +3,10 @@ package qemu
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 
 	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/cfs/format/datacenter"
-	"etcpve/cfs/layout/treefile"
 )
 
 // accelerator returns what would run a VM that starts now: kvm, or tcg with the reason.
@@ -33,7 +31,7 @@ func (a *Agent) checkFallback(accel string) error {
 	if !isFallback {
 		return nil
 	}
-	content, err := treefile.ReadFile(filepath.Join(a.Tree, datacenter.File))
+	content, err := a.Tree.ReadFile(datacenter.File)
 	if err != nil && !missing(err) {
 		return err
 	}

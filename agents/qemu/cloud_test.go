@@ -17,7 +17,7 @@ func TestCloudInitDriveIsMadeAtStartAndAnewWhileTheGuestRuns(t *testing.T) {
 	base := append(small, drive, "name: web", "net0: virtio=BC:24:11:00:00:01", "ipconfig0: ip=10.0.0.5/24")
 	holds := func(text string) bool { return strings.Contains(n.content("vm-100-cloudinit.raw"), text) }
 	kept := func() string {
-		content, err := os.ReadFile(filepath.Join(n.tree, "nodes/n1/qemu-server/100.conf"))
+		content, err := os.ReadFile(n.tree.Path("nodes/n1/qemu-server/100.conf"))
 		n.must(err)
 		_, section, _ := strings.Cut(string(content), "[special:cloudinit]\n")
 		return strings.ReplaceAll(strings.TrimSpace(section), "\n", ", ")

@@ -104,7 +104,7 @@ func TestVMReachesOnlyItsOwnFiles(t *testing.T) {
 	if got := n.status("confinement"); got != "landlock, seccomp" {
 		t.Errorf("confinement: %s", got)
 	}
-	for _, path := range []string{other, filepath.Join(n.images, "images/100/vm-100-disk-1.raw"), filepath.Join(n.run, "100.json"), filepath.Join(n.tree, "storage.cfg")} {
+	for _, path := range []string{other, filepath.Join(n.images, "images/100/vm-100-disk-1.raw"), filepath.Join(n.run, "100.json"), n.tree.Path("storage.cfg")} {
 		if said := n.monitorLine("drive_add 0 if=none,format=raw,readonly=on,file=" + path); !strings.Contains(said, "Permission denied") {
 			t.Errorf("QEMU opens %s: %q", path, said)
 		}

@@ -65,7 +65,7 @@ func (a *Agent) Desired(v *view.View, key string) (Desired, error) {
 
 // desiredNow is Desired for the tree as it is.
 func (a *Agent) desiredNow(vmid uint32) (Desired, error) {
-	return a.Desired(view.Dir(a.Tree), fmt.Sprint(vmid))
+	return a.Desired(view.Of(a.Tree), fmt.Sprint(vmid))
 }
 
 func (a *Agent) shutdowns() power.Shutdowns { return power.Shutdowns{Tree: a.Tree, RunDir: a.RunDir} }

@@ -87,7 +87,7 @@ func TestAnOldEFIDiskSurvivesTheUpgradeToDebian13(t *testing.T) {
 	n.awaitLine(c, `Boot0042 "Kept"`)
 	n.awaitStatus("guest", "running")
 	n.settled()
-	conf, err := os.ReadFile(filepath.Join(n.tree, "nodes/n1/qemu-server/100.conf"))
+	conf, err := os.ReadFile(n.tree.Path("nodes/n1/qemu-server/100.conf"))
 	if want := "efidisk0: local:100/vm-100-disk-0.qcow2,efitype=4m,size=528K\n"; err != nil || !strings.Contains(string(conf), want) {
 		t.Errorf("got the file %s, %v; want %s in it", conf, err, want)
 	}

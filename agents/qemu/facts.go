@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/network/bridgeport"
@@ -15,7 +14,6 @@ import (
 	"etcpve/agents/qemu/prepare/firmware"
 	"etcpve/agents/qemu/prepare/hardware"
 	"etcpve/cfs/format/section"
-	"etcpve/cfs/layout/treefile"
 )
 
 // scratch is where drives with snapshot=1 are written to: not into memory,
@@ -99,7 +97,7 @@ func (a *Agent) hostWith(accel string, c cmdline.Config) (cmdline.Host, error) {
 
 // cpuModels reads the cluster's own CPU models.
 func (a *Agent) cpuModels() (map[string]cmdline.Options, error) {
-	content, err := treefile.ReadFile(filepath.Join(a.Tree, "virtual-guest/cpu-models.conf"))
+	content, err := a.Tree.ReadFile("virtual-guest/cpu-models.conf")
 	if missing(err) {
 		return nil, nil
 	}

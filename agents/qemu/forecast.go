@@ -10,7 +10,7 @@ import (
 // the start or hot-plug that follows.
 func (a *Agent) Forecast(d Desired) Desired {
 	if d.file != nil && !d.Standing.Elsewhere {
-		d.inputs.Config, d.inputs.Planned = tracker.Forecast(view.Dir(a.Tree), d.file), true
+		d.inputs.Config, d.inputs.Planned = tracker.Forecast(view.Of(a.Tree), d.file), true
 		d.file = tracker.WithPlaceholders(d.inputs.Config)
 		d.Config = Settings(guestkit.AsStarted(d.file))
 	}

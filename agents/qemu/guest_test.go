@@ -7,7 +7,6 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -132,7 +131,7 @@ func TestGuestThatSwitchesItselfOffStaysOff(t *testing.T) {
 	n.awaitLine(c, "guest ready")
 	c.Write([]byte("poweroff -f\n"))
 	n.await("power/100: stopped", func() bool {
-		content, _ := os.ReadFile(filepath.Join(n.tree, "power/100"))
+		content, _ := os.ReadFile(n.tree.Path("power/100"))
 		return string(content) == "stopped\n"
 	})
 	n.awaitStatus("guest", "stopped")
@@ -172,7 +171,7 @@ func TestBalloonOfALinuxGuestMoves(t *testing.T) {
 	}
 	n.await("the guest's own figures", func() bool {
 		m.Round(t.Context(), time.Now())
-		content, err := os.ReadFile(filepath.Join(n.tree, ".rrd"))
+		content, err := os.ReadFile(n.tree.Path(".rrd"))
 		n.must(err)
 		words := strings.Split(string(content), ":")
 		var used, total int64

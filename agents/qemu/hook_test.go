@@ -46,7 +46,7 @@ func TestHookscriptIsToldEveryPhaseAndCanRefuse(t *testing.T) {
 // waited for this start.
 func TestEditWhileStartingIsKept(t *testing.T) {
 	n := newNode(t)
-	conf := filepath.Join(n.tree, "nodes/n1/qemu-server/100.conf")
+	conf := n.tree.Path("nodes/n1/qemu-server/100.conf")
 	n.must(os.MkdirAll(filepath.Join(n.images, "snippets"), 0o755))
 	n.write("storage.cfg", "dir: local\n\tpath "+n.images+"\n\tcontent images,iso,snippets\n")
 	script := "#!/bin/sh\n[ \"$2\" = pre-start ] && sed -i 's/^name: old/name: edited/' " + conf + "\nexit 0\n"

@@ -11,6 +11,7 @@ import (
 
 	"etcpve/agents/guest/power"
 	"etcpve/agents/qemu/live/record"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // An agentProcess is an agent that can be killed without a chance to clean up.
@@ -23,7 +24,7 @@ func agentHere(t *testing.T) bool {
 	if len(dirs) != 3 {
 		return false
 	}
-	n := &node{TB: t, tree: dirs[0], run: dirs[1], images: dirs[2], ports: &recorder{}}
+	n := &node{TB: t, tree: pvefs.At(dirs[0]), run: dirs[1], images: dirs[2], ports: &recorder{}}
 	agent, err := New(n.options())
 	n.must(err)
 	n.must(agent.Run(t.Context()))
@@ -35,7 +36,7 @@ func (n *node) spawn() *agentProcess {
 	self, err := os.Executable()
 	n.must(err)
 	cmd := exec.Command(self, "-test.run=^"+n.Name()+"$")
-	cmd.Env = append(os.Environ(), "QEMU_TEST_AGENT="+n.tree+":"+n.run+":"+n.images)
+	cmd.Env = append(os.Environ(), "QEMU_TEST_AGENT="+n.tree.Dir()+":"+n.run+":"+n.images)
 	n.must(cmd.Start())
 	p := &agentProcess{cmd}
 	n.Cleanup(p.kill)

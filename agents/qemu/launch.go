@@ -157,7 +157,7 @@ func (a *Agent) laidOut(ctx context.Context, vmid uint32, c cmdline.Config) (g c
 		return g, err
 	}
 	g = a.guestOf(ctx, vmid, c)
-	g.Restricted, err = restrictedNICs(view.Dir(a.Tree), vmid, c)
+	g.Restricted, err = restrictedNICs(view.Of(a.Tree), vmid, c)
 	return g, err
 }
 

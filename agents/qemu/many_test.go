@@ -4,7 +4,6 @@ import (
 	"crypto/sha1"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -80,7 +79,7 @@ func (n *node) guestConf(i, iops int) {
 }
 
 func (n *node) statusOf(i int) string {
-	content, _ := os.ReadFile(filepath.Join(n.tree, ".status", n.confOf(i)))
+	content, _ := os.ReadFile(n.tree.Path(".status", n.confOf(i)))
 	return string(content)
 }
 
@@ -96,7 +95,7 @@ func (n *node) awaitGuest(i int, line string) {
 // awaitApplied waits until the status speaks of the file as it is.
 func (n *node) awaitApplied(i int) {
 	n.Helper()
-	content, err := os.ReadFile(filepath.Join(n.tree, n.confOf(i)))
+	content, err := os.ReadFile(n.tree.Path(n.confOf(i)))
 	n.must(err)
 	digest := fmt.Sprintf("digest: %x", sha1.Sum(content))
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(200 * time.Microsecond) {

@@ -22,7 +22,7 @@ func (a *Agent) meter() *meter.Meter {
 }
 
 func (m metered) Parse(vmid uint32, content string) cmdline.Config {
-	_, c, _, _ := readConfig(view.Dir(m.Tree), vmid, content)
+	_, c, _, _ := readConfig(view.Of(m.Tree), vmid, content)
 	return c
 }
 

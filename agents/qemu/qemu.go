@@ -39,6 +39,7 @@ import (
 	"etcpve/agents/qemu/prepare/cgroup"
 	"etcpve/agents/qemu/prepare/probe"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Volumes finds the image behind a volume ID or an absolute path.
@@ -54,13 +55,13 @@ type Volumes interface {
 
 // Options say where and for whom an agent works. Tree, Node and Log are required.
 type Options struct {
-	Tree   string // where the cluster file system is mounted
-	Node   string // the local node
-	RunDir string // for sockets, pid files and records; default /run/qemu-server
-	Locks  string // for the node's guest locks; default /var/lock/qemu-server
-	Binary string // QEMU; default qemu-system-x86_64
-	Slice  string // the control group of the VMs; default qemu.slice
-	BootID string // of the node; default the kernel's
+	Tree   pvefs.Tree // where the cluster file system is mounted
+	Node   string     // the local node
+	RunDir string     // for sockets, pid files and records; default /run/qemu-server
+	Locks  string     // for the node's guest locks; default /var/lock/qemu-server
+	Binary string     // QEMU; default qemu-system-x86_64
+	Slice  string     // the control group of the VMs; default qemu.slice
+	BootID string     // of the node; default the kernel's
 
 	// NoKVM keeps every guest off KVM without probing it.
 	NoKVM bool
@@ -212,7 +213,7 @@ func (a *Agent) confDir() string { return "nodes/" + a.Node + "/" + layout.QEMU.
 // files are the configurations of the node's VMs, for an agent that has the lock of
 // the VM already and tries again by itself where the tree is away.
 func (a *Agent) files() conf.Files {
-	return conf.Files{Tree: a.Tree, Node: a.Node, Kind: layout.QEMU, Patience: conf.Impatient}
+	return conf.Files{Tree: a.Tree, Node: a.Node, Kind: layout.QEMU}
 }
 
 // locking is files with the node's locks of guests, for callers that hold none.

@@ -25,7 +25,7 @@ import (
 	"etcpve/agents/qemu/prepare/cgroup"
 	"etcpve/agents/qemu/prepare/storages"
 	"etcpve/agents/storage"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/await"
 	"etcpve/fixtures/mounted"
 	"etcpve/plugins/storage/dir"
@@ -35,11 +35,12 @@ import (
 // working on it. Its VMs run under TCG.
 type node struct {
 	testing.TB
-	tree, run, images string
-	ports             apply.Ports
-	agent             *Agent
-	stop              func()
-	quiet             bool // an agent's log is not kept
+	tree        pvefs.Tree
+	run, images string
+	ports       apply.Ports
+	agent       *Agent
+	stop        func()
+	quiet       bool // an agent's log is not kept
 
 	volumes func(real Volumes) Volumes // replaces them, if set
 
@@ -71,7 +72,7 @@ func newNode(t testing.TB) *node {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := &node{TB: t, tree: mounted.Node(t, "n1"), run: run, images: t.TempDir(), ports: &recorder{}}
+	n := &node{TB: t, tree: pvefs.At(mounted.Node(t, "n1")), run: run, images: t.TempDir(), ports: &recorder{}}
 	n.write("storage.cfg", "dir: local\n\tpath "+n.images+"\n\tcontent images,iso\n")
 	t.Cleanup(n.end)
 	return n
@@ -155,7 +156,7 @@ func (n *node) end() {
 
 func (n *node) write(path, content string) {
 	n.Helper()
-	n.must(draft.Save(filepath.Join(n.tree, path), []byte(content), 0o640))
+	n.must(n.tree.Save(path, []byte(content)))
 }
 
 func (n *node) conf(lines ...string) {
@@ -182,7 +183,7 @@ func (n *node) image(name string) string {
 
 // document returns the status of the VM, "" while it has none.
 func (n *node) document() string {
-	content, _ := os.ReadFile(filepath.Join(n.tree, ".status/nodes/n1/qemu-server/100.conf"))
+	content, _ := os.ReadFile(n.tree.Path(".status/nodes/n1/qemu-server/100.conf"))
 	return string(content)
 }
 
@@ -212,7 +213,7 @@ func (n *node) awaitStatus(key, value string) {
 func (n *node) settled() {
 	n.Helper()
 	n.await("in force", func() bool {
-		conf, err := os.ReadFile(filepath.Join(n.tree, "nodes/n1/qemu-server/100.conf"))
+		conf, err := os.ReadFile(n.tree.Path("nodes/n1/qemu-server/100.conf"))
 		return err == nil && strings.HasPrefix(n.document(), fmt.Sprintf("state: applied\ndigest: %x\n", sha1.Sum(conf)))
 	})
 }
@@ -409,7 +410,7 @@ func TestAgentKilledDuringAStartIsMadeUpFor(t *testing.T) {
 	n.stop()
 	agent := n.agent
 	n.must(agent.records().Update(100, func(r *record.Record) { r.Process, r.Begun = host.Process{}, false }))
-	n.must(os.Remove(filepath.Join(n.tree, ".status/nodes/n1/qemu-server/100.conf")))
+	n.must(os.Remove(n.tree.Path(".status/nodes/n1/qemu-server/100.conf")))
 	n.begin()
 	n.awaitStatus("guest", "running")
 	if n.status("pid") != pid {
@@ -445,7 +446,7 @@ func TestQuitFromOutsideWritesPowerOff(t *testing.T) {
 	n.awaitStatus("guest", "running")
 	n.qmp("quit", nil, nil)
 	n.awaitStatus("guest", "stopped")
-	if content, err := os.ReadFile(filepath.Join(n.tree, "power/100")); err != nil || string(content) != "stopped\n" {
+	if content, err := os.ReadFile(n.tree.Path("power/100")); err != nil || string(content) != "stopped\n" {
 		t.Errorf("power/100 = %q, %v", content, err)
 	}
 }
@@ -470,16 +471,16 @@ func TestOnlyOnbootGuestsStartAfterABoot(t *testing.T) {
 	n.conf(small...)
 	n.power(power.Running)
 	long := time.Now().Add(-time.Hour)
-	n.must(os.Chtimes(filepath.Join(n.tree, "power/100"), long, long))
+	n.must(os.Chtimes(n.tree.Path("power/100"), long, long))
 	n.write("nodes/n1/qemu-server/101.conf", strings.Join(append(small, "onboot: 1"), "\n")+"\n")
 	n.begin()
 	power := func(vmid string) string {
-		content, _ := os.ReadFile(filepath.Join(n.tree, "power", vmid))
+		content, _ := os.ReadFile(n.tree.Path("power", vmid))
 		return strings.TrimSpace(string(content))
 	}
 	n.await("power files", func() bool { return power("100") == "stopped" && power("101") == "running" })
 	n.await("guest 101", func() bool {
-		content, _ := os.ReadFile(filepath.Join(n.tree, ".status/nodes/n1/qemu-server/101.conf"))
+		content, _ := os.ReadFile(n.tree.Path(".status/nodes/n1/qemu-server/101.conf"))
 		return strings.Contains(string(content), "guest: running")
 	})
 	n.awaitStatus("guest", "stopped")
@@ -487,16 +488,16 @@ func TestOnlyOnbootGuestsStartAfterABoot(t *testing.T) {
 
 func TestGuestOfHAWaitsForItAfterABoot(t *testing.T) {
 	n := newNode(t)
-	n.must(os.MkdirAll(filepath.Join(n.tree, "ha"), 0o755))
+	n.must(os.MkdirAll(n.tree.Path("ha"), 0o755))
 	n.write("ha/resources.cfg", "vm: 100\n\tstate started\n")
 	n.conf(small...)
 	n.power(power.Running)
 	long := time.Unix(1, 0)
-	n.must(os.Chtimes(filepath.Join(n.tree, "power/100"), long, long))
+	n.must(os.Chtimes(n.tree.Path("power/100"), long, long))
 	n.write("nodes/n1/qemu-server/101.conf", strings.Join(append(small, "onboot: 1"), "\n")+"\n")
 	n.begin()
 	n.await("the start-up after the boot", func() bool {
-		content, _ := os.ReadFile(filepath.Join(n.tree, ".status/nodes/n1/qemu-server/101.conf"))
+		content, _ := os.ReadFile(n.tree.Path(".status/nodes/n1/qemu-server/101.conf"))
 		return strings.Contains(string(content), "guest: running")
 	})
 	n.awaitStatus("guest", "stopped")

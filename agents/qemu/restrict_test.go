@@ -6,7 +6,6 @@ import (
 	"net/http/httptest"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -17,7 +16,7 @@ import (
 
 func (n *node) outgoingPolicy(policy string) {
 	n.Helper()
-	n.must(os.MkdirAll(filepath.Join(n.tree, "firewall"), 0o755))
+	n.must(os.MkdirAll(n.tree.Path("firewall"), 0o755))
 	n.write("firewall/cluster.fw", "[OPTIONS]\nenable: 1\n")
 	n.write("firewall/100.fw", "[OPTIONS]\nenable: 1\npolicy_out: "+policy+"\n")
 }
@@ -42,7 +41,7 @@ func TestACardWithoutABridgeObeysTheOutgoingPolicy(t *testing.T) {
 	defer server.Close()
 	url := strings.Replace(server.URL, "127.0.0.1", "10.0.2.2", 1)
 
-	n.must(os.MkdirAll(filepath.Join(n.tree, "priv"), 0o755))
+	n.must(os.MkdirAll(n.tree.Path("priv"), 0o755))
 	n.write(inherited.File, "unrestricted-card 100/net1\n")
 	n.outgoingPolicy("DROP")
 	cards := []string{"memory: 256", "vga: none", "serial0: socket", linux(t),

@@ -7,13 +7,15 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"etcpve/cfs/layout/pvefs"
 )
 
 // TestAVolumeOfNoStorageIsAProblem adds a disk of a storage that exists and one of
 // a storage that does not.
 func TestAVolumeOfNoStorageIsAProblem(t *testing.T) {
-	tree := t.TempDir()
-	file := filepath.Join(tree, "nodes/n1/qemu-server/100.conf")
+	tree := pvefs.At(t.TempDir())
+	file := tree.Path("nodes/n1/qemu-server/100.conf")
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -26,8 +25,7 @@ import (
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // An Agent runs the jobs of its node's guests, receives the copies of other guests, and activates them.
@@ -340,7 +338,7 @@ func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {
 		return a.listen(ctx, action.binding)
 	case Unlisten:
 		a.setListener(nil)
-		return draft.IgnoreMissing(treefile.Remove(filepath.Join(a.node.Tree, protocol.AddressPath(a.node.Name))))
+		return pvefs.IgnoreMissing(a.node.Tree.Remove(protocol.AddressPath(a.node.Name)))
 	case ForgetJob:
 		return a.node.states().Forget(action.Job.ID)
 	case Turn:
@@ -408,7 +406,7 @@ func (n Node) perform(ctx context.Context, action Action) error {
 	if action.Verb == Renumber {
 		return k.followRenumbering(ctx)
 	}
-	if w, err := readWanted(view.Dir(n.Tree), n.Name); err != nil || w.Guests[vmid] == nil && w.IsFormer(n.Name, vmid) { // it was renumbered after the plan
+	if w, err := readWanted(view.Of(n.Tree), n.Name); err != nil || w.Guests[vmid] == nil && w.IsFormer(n.Name, vmid) { // it was renumbered after the plan
 		return cmp.Or(err, replica.ErrBusy)
 	}
 	switch action.Verb {
@@ -419,7 +417,7 @@ func (n Node) perform(ctx context.Context, action Action) error {
 	}
 	// A restore or a deletion may be under way, so the trash is asked before and after the tree.
 	isInTrash := func() bool { return trash.Dir(ctx, n.Tree).KeepsReplication(vmid) }
-	wasInTrash, tree := isInTrash(), view.Dir(n.Tree)
+	wasInTrash, tree := isInTrash(), view.Of(n.Tree)
 	_, found, e1 := ownerOf(tree, vmid)
 	hasRecord, e2 := tree.Exists(replica.Path(vmid))
 	isReplicated := found && hasRecord
@@ -447,7 +445,7 @@ func (n Node) tidyRecord(ctx context.Context, vmid uint32) error {
 		r.Kept[n.Name] = slices.DeleteFunc(r.Kept[n.Name], func(volume string) bool { return slices.Contains(lost, volume) })
 		return nil
 	})
-	jobs, e := replica.ReadJobs(view.Dir(n.Tree))
+	jobs, e := replica.ReadJobs(view.Of(n.Tree))
 	if err = errors.Join(err, e); err != nil || r.Node != n.Name || !r.IsBlank() || len(jobs.Of(vmid, n.Name, r)) > 0 {
 		return err
 	}
@@ -494,8 +492,8 @@ func (a *Agent) listen(ctx context.Context, binding nodeBinding) error {
 			socket.Serve(serving, a.node.serve, func(err error) { a.log.Warn("refused a connection", "err", err) })
 		})
 	}
-	if err := replica.MakeDir(a.node.Tree); err != nil {
+	if err := a.node.Tree.MkdirAll(replica.Dir); err != nil {
 		return err
 	}
-	return draft.Save(filepath.Join(a.node.Tree, protocol.AddressPath(a.node.Name)), []byte(l.address+"\n"), 0o600)
+	return a.node.Tree.Save(protocol.AddressPath(a.node.Name), []byte(l.address+"\n"))
 }

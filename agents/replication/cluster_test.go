@@ -19,7 +19,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/guestlist"
 	"etcpve/plugins"
 )
@@ -44,8 +44,8 @@ type stoppedGuest struct{ job.Driver }
 func (stoppedGuest) Running(context.Context, uint32) (bool, error) { return false, nil }
 
 func newCluster(t *testing.T) *cluster {
-	tree := t.TempDir()
-	if err := os.WriteFile(filepath.Join(tree, ".members"), []byte(`{"nodename":"n2","nodelist":{"n1":{},"n2":{"online":1},"n3":{}}}`), 0o600); err != nil {
+	tree := pvefs.At(t.TempDir())
+	if err := os.WriteFile(tree.Path(".members"), []byte(`{"nodename":"n2","nodelist":{"n1":{},"n2":{"online":1},"n3":{}}}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	c := newClusterIn(t, tree)
@@ -54,14 +54,14 @@ func newCluster(t *testing.T) *cluster {
 }
 
 // newClusterIn is newCluster in a given tree, such as a mount.
-func newClusterIn(t *testing.T, tree string) *cluster {
+func newClusterIn(t *testing.T, tree pvefs.Tree) *cluster {
 	catalog := storage.Catalog{Tree: tree, Node: "n2", Run: host.System{}, Plugins: plugins.Storage(host.System{}, tree), Locks: t.TempDir()}
 	files := conf.Files{Tree: tree, Node: "n2", Kind: layout.QEMU}
 	c := &cluster{T: t, disks: t.TempDir(), node: Node{Tree: tree, Name: "n2", Dir: t.TempDir(), Turns: replica.Turns(t.TempDir()), Catalog: catalog, Kinds: map[layout.Kind]Kind{layout.QEMU: {
 		Job: func(vmid uint32, _ map[string]string, _ *task.Log) job.Job {
 			return job.Job{Files: files, Catalog: catalog.For(vmid), Guest: stoppedGuest{}, VMID: vmid}
 		}}}}}
-	c.must(os.MkdirAll(filepath.Join(tree, "nodes/n2/qemu-server"), 0o755))
+	c.must(os.MkdirAll(tree.Path("nodes/n2/qemu-server"), 0o755))
 	c.save("storage.cfg", "dir: disks\n\tpath "+c.disks+"\n\tcontent images\n")
 	c.save(replica.File, "local: 100-0\n\ttarget n2\n")
 	c.save("nodes/n1/qemu-server/100.conf", "scsi0: "+disk0+"\nscsi1: "+disk1+"\n")
@@ -76,12 +76,12 @@ func (c *cluster) must(err error) {
 }
 
 func (c *cluster) save(name, text string) {
-	c.must(os.MkdirAll(filepath.Join(c.node.Tree, filepath.Dir(name)), 0o755))
-	c.must(draft.Save(filepath.Join(c.node.Tree, name), []byte(text), 0o640))
+	c.must(os.MkdirAll(c.node.Tree.Path(filepath.Dir(name)), 0o755))
+	c.must(c.node.Tree.Save(name, []byte(text)))
 }
 
 func (c *cluster) putGuest(node, config string) {
-	old, _ := filepath.Glob(filepath.Join(c.node.Tree, "nodes/*/qemu-server/100.conf"))
+	old, _ := filepath.Glob(c.node.Tree.Path("nodes/*/qemu-server/100.conf"))
 	for _, path := range old {
 		c.must(os.Remove(path))
 	}
@@ -94,7 +94,7 @@ func (c *cluster) path(volume string) string {
 }
 
 func (c *cluster) record() replica.Record {
-	r, err := replica.Read(view.Dir(c.node.Tree), 100)
+	r, err := replica.Read(view.Of(c.node.Tree), 100)
 	c.must(err)
 	return r
 }

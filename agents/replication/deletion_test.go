@@ -67,7 +67,7 @@ func TestOnlyAGuestThatIsStillGoneIsForgotten(t *testing.T) {
 	if hasRecord, hasStore := forget(); !hasRecord || !hasStore {
 		t.Errorf("a guest that exists has its record: %t, its store: %t; want both", hasRecord, hasStore)
 	}
-	c.must(os.Remove(filepath.Join(c.node.Tree, "nodes/n1/qemu-server/100.conf")))
+	c.must(os.Remove(c.node.Tree.Path("nodes/n1/qemu-server/100.conf")))
 	guestlist.Write(c, c.node.Tree)
 	if hasRecord, hasStore := forget(); hasRecord || hasStore {
 		t.Errorf("a deleted guest has its record: %t, its store: %t; want neither", hasRecord, hasStore)
@@ -217,7 +217,7 @@ func TestARestartOfTheFileSystemLosesNothing(t *testing.T) {
 		r.Copies["n2"] = next
 	})
 	away := filepath.Join(t.TempDir(), "tree")
-	c.must(errors.Join(os.Rename(c.node.Tree, away), os.Mkdir(c.node.Tree, 0o755)))
+	c.must(errors.Join(os.Rename(c.node.Tree.Dir(), away), os.Mkdir(c.node.Tree.Dir(), 0o755)))
 	for name, err := range map[string]error{
 		"settle": c.keeper().settle(c.Context()), "apply": c.keeper().apply(c.Context()), "prune": c.keeper().pruneUndoLogs(),
 		"mark stale": replica.MarkStale(c.Context(), c.node.Tree, 100, "n1"),
@@ -226,7 +226,7 @@ func TestARestartOfTheFileSystemLosesNothing(t *testing.T) {
 			t.Errorf("%s has succeeded without the tree", name)
 		}
 	}
-	c.must(errors.Join(os.Remove(c.node.Tree), os.Rename(away, c.node.Tree), c.keeper().settle(c.Context())))
+	c.must(errors.Join(os.Remove(c.node.Tree.Dir()), os.Rename(away, c.node.Tree.Dir()), c.keeper().settle(c.Context())))
 	if got := c.letters(disk0); got != "c" || c.undoLogs() != 1 {
 		t.Errorf("the copy holds %q with %d undo logs, want c with 1", got, c.undoLogs())
 	}
@@ -292,7 +292,7 @@ func TestTheLastCopyOfALostOrTruncatedDiskIsKept(t *testing.T) {
 			})
 			test.damage(from)
 			from.checkSources()
-			if _, err := os.Stat(filepath.Join(from.node.Tree, requestPath("100-0"))); err != nil && name == "lost, deleted" {
+			if _, err := os.Stat(from.node.Tree.Path(requestPath("100-0"))); err != nil && name == "lost, deleted" {
 				t.Errorf("the check has not asked for a run: %v", err)
 			}
 			to.change(func(r *replica.Record) { r.Copies["n2"] = from.record().Copies["n3"] })
@@ -303,7 +303,7 @@ func TestTheLastCopyOfALostOrTruncatedDiskIsKept(t *testing.T) {
 }
 
 func (c *cluster) checkSources() {
-	w, err := readWanted(view.Dir(c.node.Tree), "n2")
+	w, err := readWanted(view.Of(c.node.Tree), "n2")
 	c.must(errors.Join(err, c.node.checkSources(c.Context(), w)))
 }
 

@@ -23,6 +23,7 @@ import (
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/mounted"
 )
 
@@ -30,7 +31,7 @@ import (
 func (c *cluster) checkCopies() (titles []string) {
 	c.Helper()
 	c.node.Notify = func(_ context.Context, e notification.Event) error { titles = append(titles, e.Title); return nil }
-	w, err := readWanted(view.Dir(c.node.Tree), c.node.Name)
+	w, err := readWanted(view.Of(c.node.Tree), c.node.Name)
 	c.must(err)
 	c.must(c.node.recordFault(c.Context(), w.Guests[100]))
 	return titles
@@ -62,11 +63,11 @@ func TestADamagedCopyIsRecordedRefusedAndRepaired(t *testing.T) {
 				t.Errorf("two checks have notified of %q and %q, want one notification", first, second)
 			}
 			jobs := []replica.Job{{ID: "100-0", Target: "n2"}}
-			if why := replica.WhyUnusable(view.Dir(c.node.Tree), c.record(), layout.QEMU, jobs, "n2", 0); !strings.Contains(why, want) {
+			if why := replica.WhyUnusable(view.Of(c.node.Tree), c.record(), layout.QEMU, jobs, "n2", 0); !strings.Contains(why, want) {
 				t.Errorf("HA sees %q, want the damage", why)
 			}
 			c.run('b', disk0, disk1)
-			if titles, why := c.checkCopies(), replica.WhyUnusable(view.Dir(c.node.Tree), c.record(), layout.QEMU, jobs, "n2", 0); len(titles) > 0 || why != "" || c.letters(disk0, disk1) != "bb" {
+			if titles, why := c.checkCopies(), replica.WhyUnusable(view.Of(c.node.Tree), c.record(), layout.QEMU, jobs, "n2", 0); len(titles) > 0 || why != "" || c.letters(disk0, disk1) != "bb" {
 				t.Errorf("after a run the copy holds %q, with %q and %q, want it repaired", c.letters(disk0, disk1), titles, why)
 			}
 		})
@@ -132,7 +133,7 @@ func TestTheVolumesThatATakeoverLeavesAreChecked(t *testing.T) {
 	c.change(func(r *replica.Record) {
 		r.Copies["n2"] = replica.Copy{Time: 5, State: "diverged-1", Diverged: true, Disks: r.Copies["n2"].Disks}
 	})
-	w, err := readWanted(view.Dir(c.node.Tree), "n2")
+	w, err := readWanted(view.Of(c.node.Tree), "n2")
 	c.must(errors.Join(err, c.node.checkCopies(t.Context(), w)))
 	c.overwrite(disk0)
 	if c.checkCopies(); !strings.Contains(c.record().Copies["n2"].Fault(), "another program has written") {
@@ -165,7 +166,7 @@ func TestAStorageThatIsMountedDuringARunFailsIt(t *testing.T) {
 
 // The holder record outlives the guest by a moment, and so also outlives "qm stop".
 func TestActivateWaitsForTheReleaseOfAStoppedGuest(t *testing.T) {
-	tree := mounted.Cluster(t, 2)[1].Dir
+	tree := pvefs.At(mounted.Cluster(t, 2)[1].Dir)
 	synctest.Test(t, func(t *testing.T) {
 		c := newClusterIn(t, tree)
 		c.run('a', disk0, disk1)
@@ -178,7 +179,7 @@ func TestActivateWaitsForTheReleaseOfAStoppedGuest(t *testing.T) {
 }
 
 func TestActivateStatesTheAgeAndNeedsForceForDamage(t *testing.T) {
-	c := newClusterIn(t, mounted.Cluster(t, 2)[1].Dir)
+	c := newClusterIn(t, pvefs.At(mounted.Cluster(t, 2)[1].Dir))
 	c.run('a', disk0, disk1)
 	c.overwrite(disk1)
 	var said strings.Builder
@@ -193,7 +194,7 @@ func TestActivateStatesTheAgeAndNeedsForceForDamage(t *testing.T) {
 	}
 	c.must(holder.Release(t.Context(), c.node.Tree, 100, "n1"))
 	c.must(c.node.Activate(t.Context(), q))
-	config, _ := os.ReadFile(c.node.Tree + "/nodes/n2/qemu-server/100.conf")
+	config, _ := os.ReadFile(c.node.Tree.Path("nodes/n2/qemu-server/100.conf"))
 	if r := c.record(); !r.IsLiveOn("n2") || !r.Copies["n1"].Diverged || string(config) != "scsi0: "+disk0+"\nscsi1: "+disk1+"\n" || !strings.Contains(said.String(), "is of 1970-01-01T00:16:40Z, ") {
 		t.Errorf("got %+v, the file\n%s\nand the output\n%s", r, config, &said)
 	}

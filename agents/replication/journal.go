@@ -112,7 +112,7 @@ func (s *session) seal(ctx context.Context, state string) error {
 	if err != nil {
 		return err
 	}
-	r, err := replica.Read(view.Dir(s.node.Tree), s.guest.VMID)
+	r, err := replica.Read(view.Of(s.node.Tree), s.guest.VMID)
 	if err == nil { // reserving space changes a file's stamp
 		err = s.noteWriting(r.Copies[s.node.Name].State, slices.Collect(maps.Keys(p.Journals))...)
 	}
@@ -275,7 +275,7 @@ func (k *keeper) discard(p pending) error {
 
 // apply writes the journals of the committed state into the volumes. It may be repeated.
 func (k *keeper) apply(ctx context.Context) error {
-	v := view.Dir(k.node.Tree)
+	v := view.Of(k.node.Tree)
 	p, e1 := k.loadPending()
 	r, e2 := replica.Read(v, k.guest.VMID)
 	held, e3 := holding.Read(v, k.guest.VMID)

@@ -32,7 +32,7 @@ func (n Node) NoteDeparture(ctx context.Context, kind layout.Kind, vmid uint32) 
 		return nil // a run has begun, which compares the volumes
 	}
 	defer release()
-	r, err := replica.Read(view.Dir(n.Tree), vmid)
+	r, err := replica.Read(view.Of(n.Tree), vmid)
 	k, own := &keeper{node: n, guest: n.guest(kind, vmid)}, r.Copies[n.Name]
 	if err != nil || !own.IsComplete() || own.State == "" || n.has(vmid, pendingFile) || k.hasStamps(own) {
 		return err

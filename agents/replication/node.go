@@ -28,8 +28,7 @@ import (
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // The directories of a node for the state and the logs of replication.
@@ -66,14 +65,15 @@ type Kind struct {
 
 // A Node is replication on one node. All fields but Notify and LastRunTime are required.
 type Node struct {
-	Tree, Name string
-	Dir        string // for states, saved bitmaps and temporary files
-	Logs       string
-	Turns      replica.Turns
-	Catalog    storage.Catalog
-	Kinds      map[layout.Kind]Kind
-	Images     volumes.Images
-	Notify     func(context.Context, notification.Event) error
+	Tree    pvefs.Tree
+	Name    string
+	Dir     string // for states, saved bitmaps and temporary files
+	Logs    string
+	Turns   replica.Turns
+	Catalog storage.Catalog
+	Kinds   map[layout.Kind]Kind
+	Images  volumes.Images
+	Notify  func(context.Context, notification.Event) error
 
 	// LastRunTime returns how long the last runs may take when the agent ends; 0 unless the node goes down.
 	LastRunTime func(context.Context) time.Duration
@@ -108,7 +108,7 @@ func (n Node) scheduler(line func(string)) schedule.Scheduler {
 	members, _ := tunnel.ReadMembers(n.Tree) // then no other node is online
 	states := n.states()
 	states.Also = line
-	return schedule.Scheduler{Node: n.Name, Zone: host.Location(), States: states, Sync: n.sync, Notify: n.notifyFailure, IsAway: func(node string) bool { return IsAway(view.Dir(n.Tree), node) },
+	return schedule.Scheduler{Node: n.Name, Zone: host.Location(), States: states, Sync: n.sync, Notify: n.notifyFailure, IsAway: func(node string) bool { return IsAway(view.Of(n.Tree), node) },
 		Online: func(node string) bool { return node == n.Name || members.Online(node) == nil }}
 }
 
@@ -122,7 +122,7 @@ func (n Node) NotifyAboutJob(ctx context.Context, severity, id, title, text stri
 
 func (n Node) notifyFailure(ctx context.Context, j Job, s schedule.State) {
 	last := "never"
-	switch r, err := replica.Read(view.Dir(n.Tree), j.VMID); {
+	switch r, err := replica.Read(view.Of(n.Tree), j.VMID); {
 	case err != nil:
 		last = "unknown"
 	case r.Copies[j.Target].IsComplete() && !r.Copies[j.Target].Diverged:
@@ -148,17 +148,17 @@ func ownerOf(v *view.View, vmid uint32) (g layout.Guest, found bool, err error) 
 func requestPath(id string) string { return replica.Dir + "/" + id + ".now" }
 
 // Request has a job run as soon as possible, by whichever node has its guest.
-func Request(tree, id string) error {
-	if err := replica.MakeDir(tree); err != nil {
+func Request(tree pvefs.Tree, id string) error {
+	if err := tree.MkdirAll(replica.Dir); err != nil {
 		return err
 	}
-	return draft.Save(filepath.Join(tree, requestPath(id)), []byte(replica.FormatTime(time.Now().Unix())+"\n"), 0o600)
+	return tree.Save(requestPath(id), []byte(replica.FormatTime(time.Now().Unix())+"\n"))
 }
 
 // RunNow runs a job in this process, or all jobs of the node that are due for the ID "". line gets
 // the lines of the logs, and may be nil. With verify, each run compares its whole copy.
 func (n Node) RunNow(ctx context.Context, id string, verify bool, line func(string)) (failures error) {
-	w, err := readWanted(view.Dir(n.Tree), n.Name)
+	w, err := readWanted(view.Of(n.Tree), n.Name)
 	if err != nil {
 		return err
 	}
@@ -220,7 +220,7 @@ func (n Node) runThen(ctx context.Context, s schedule.Scheduler, j Job, then fun
 	}
 	defer release()
 	if j.Requested {
-		if err := treefile.Remove(filepath.Join(n.Tree, requestPath(j.ID))); err != nil && !os.IsNotExist(err) {
+		if err := n.Tree.Remove(requestPath(j.ID)); err != nil && !os.IsNotExist(err) {
 			return err
 		}
 	}

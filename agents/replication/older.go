@@ -14,7 +14,7 @@ import (
 	"etcpve/agents/replication/blocks"
 	"etcpve/agents/replication/volumes"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/cfs/layout/statefile"
 )
 
@@ -32,13 +32,13 @@ func (k *keeper) loadUndoLogs() (undoLogs, error) {
 	if errors.Is(err, statefile.ErrDamaged) { // the list serves only to delete logs that are no longer needed
 		return undoLogs{Version: 1}, nil
 	}
-	return logs, draft.IgnoreMissing(err)
+	return logs, pvefs.IgnoreMissing(err)
 }
 
 // olderStates returns the states to keep when the copy gets the one that this run has sent, the newest
 // first. It saves the blocks that the journals are going to overwrite.
 func (s *session) olderStates(ctx context.Context, keep int) ([]replica.OlderState, error) {
-	r, e1 := replica.Read(view.Dir(s.node.Tree), s.guest.VMID)
+	r, e1 := replica.Read(view.Of(s.node.Tree), s.guest.VMID)
 	p, e2 := s.loadPending()
 	own := r.Copies[s.node.Name]
 	addsNone := len(own.Older) == 0 && (s.isMigration || !own.IsComplete()) // a migration continues only states that it could not pin
@@ -104,7 +104,7 @@ func (k *keeper) writeLog(dir, key string, fill func(replica.Sink) error) (strin
 // pruneUndoLogs deletes the undo logs that no recorded state needs.
 func (k *keeper) pruneUndoLogs() error {
 	logs, e1 := k.loadUndoLogs()
-	r, e2 := replica.Read(view.Dir(k.node.Tree), k.guest.VMID)
+	r, e2 := replica.Read(view.Of(k.node.Tree), k.guest.VMID)
 	if err := errors.Join(e1, e2); err != nil || len(logs.Paths) == 0 {
 		return err
 	}

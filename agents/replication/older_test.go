@@ -45,7 +45,7 @@ func TestOlderStatesAreKeptAndRestored(t *testing.T) {
 	}
 	const want = "meta: IDENTITY\nnet0: virtio=BC:24:11:00:00:01,bridge=vmbr0,link_down=1\nscsi0: disks:201/vm-201-disk-0.raw\nscsi1: disks:201/vm-201-disk-1.raw\n"
 	identity := regexp.MustCompile(`rtime=\d+,uid=[a-z2-7]{20}`)
-	if got, _ := os.ReadFile(c.node.Tree + "/nodes/n2/qemu-server/201.conf"); identity.ReplaceAllString(string(got), "IDENTITY") != want {
+	if got, _ := os.ReadFile(c.node.Tree.Path("nodes/n2/qemu-server/201.conf")); identity.ReplaceAllString(string(got), "IDENTITY") != want {
 		t.Errorf("the restored guest has\n%s, want\n%s", got, want)
 	}
 	if _, err := c.restore(0, 201); err == nil || c.letters("201/vm-201-disk-0.raw") != "c" {

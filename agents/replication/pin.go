@@ -21,7 +21,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/render"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/cfs/layout/statefile"
 )
 
@@ -44,7 +44,7 @@ func (k *keeper) loadPins() (all pins, err error) {
 	if err = k.store().Load(pinsFile, &all); errors.Is(err, statefile.ErrDamaged) { // the list serves only to delete them
 		return pins{}, nil
 	}
-	return all, draft.IgnoreMissing(err)
+	return all, pvefs.IgnoreMissing(err)
 }
 
 // pinOlderStates makes the states of a settled copy independent of it, if it has older ones. Volumes that
@@ -169,7 +169,7 @@ func (k *keeper) hasObsoleteStates(r replica.Record) bool {
 // a QEMU has the volumes open without locking them.
 func (k *keeper) unpin(ctx context.Context) error {
 	all, e1 := k.loadPins()
-	r, e2 := replica.Read(view.Dir(k.node.Tree), k.guest.VMID)
+	r, e2 := replica.Read(view.Of(k.node.Tree), k.guest.VMID)
 	if err := errors.Join(e1, e2); err != nil || len(all.Snapshots) == 0 {
 		return err
 	}
@@ -192,7 +192,7 @@ func (k *keeper) unpin(ctx context.Context) error {
 
 // mayBeMigrating also holds for a guest whose file cannot be read.
 func (k *keeper) mayBeMigrating() bool {
-	v := view.Dir(k.node.Tree)
+	v := view.Of(k.node.Tree)
 	g, found, err := v.Locate(k.guest.VMID)
 	if err != nil || !found {
 		return err != nil

@@ -78,7 +78,7 @@ func (k *keeper) followRenumbering(ctx context.Context) error {
 // disown takes the names out of the record that do not stand for the job's own volumes: one that was
 // claimed and never created, and one that somebody has deleted and used again.
 func (s *session) disown(ctx context.Context) error {
-	r, err := replica.Read(view.Dir(s.node.Tree), s.guest.VMID)
+	r, err := replica.Read(view.Of(s.node.Tree), s.guest.VMID)
 	own, foreign := r.Copies[s.node.Name], map[string]bool{}
 	var replaced []string
 	for _, volume := range own.Unfinished {
@@ -238,7 +238,7 @@ func (s *session) discardUnfinished(ctx context.Context, key string) error {
 // keepDiverged renames the volumes that may hold writes from before a takeover, so that nothing
 // overwrites or mistakes them. It returns what is left of the copy, and may be repeated.
 func (s *session) keepDiverged(ctx context.Context) (replica.Copy, error) {
-	r, err := replica.Read(view.Dir(s.node.Tree), s.guest.VMID)
+	r, err := replica.Read(view.Of(s.node.Tree), s.guest.VMID)
 	if err == nil {
 		err = s.checkSource(r)
 	}

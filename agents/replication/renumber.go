@@ -36,7 +36,7 @@ type renumbering struct {
 // cannot be renamed stays in the trash.
 func (f renumbering) Follow(ctx context.Context) error {
 	node := f.Guest.Node
-	r, err := replica.Read(view.Dir(f.Guest.Tree), f.Guest.VMID)
+	r, err := replica.Read(view.Of(f.Guest.Tree), f.Guest.VMID)
 	part := r.Former.On(node)
 	if err != nil || part == nil {
 		return err

@@ -3,7 +3,6 @@ package replication
 import (
 	"errors"
 	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -19,11 +18,11 @@ func TestACopyFollowsItsGuestToAnotherVMID(t *testing.T) {
 	c.keep = 2
 	c.run('a', disk0, disk1)
 	c.run('b', disk0, disk1)
-	bin, tree := trash.Dir(t.Context(), c.node.Tree), view.Dir(c.node.Tree)
+	bin, tree := trash.Dir(t.Context(), c.node.Tree), view.Of(c.node.Tree)
 	left, err := bin.Add(trash.Entry{Guest: layout.Guest{VMID: 100, Node: "n2"}, Time: time.Now(), Reason: trash.VolumeRemoved, State: trash.Stored, Volumes: []string{disk0, disk1}}, nil, nil)
 	c.must(err)
 	for old, name := range map[string]string{replica.Path(100): left.ReplicasPath(), "nodes/n1/qemu-server/100.conf": "nodes/n1/qemu-server/101.conf"} {
-		c.must(os.Rename(filepath.Join(c.node.Tree, old), filepath.Join(c.node.Tree, name)))
+		c.must(os.Rename(c.node.Tree.Path(old), c.node.Tree.Path(name)))
 	}
 	c.save("nodes/n1/qemu-server/101.conf", "scsi0: disks:101/vm-101-disk-0.raw\nscsi1: disks:101/vm-101-disk-1.raw\n")
 	guestlist.Write(c, c.node.Tree)

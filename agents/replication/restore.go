@@ -23,7 +23,7 @@ type Restoration struct {
 // Restore creates the guest. Neither the original nor its copy changes. Runs wait meanwhile, unless the
 // state is pinned: the guest may run on this node then.
 func (n Node) Restore(ctx context.Context, q Restoration) error {
-	v := view.Dir(n.Tree)
+	v := view.Of(n.Tree)
 	g, found, err := v.Locate(q.VMID)
 	if err != nil || !found {
 		return errors.Join(err, fmt.Errorf("guest %d does not exist", q.VMID))
@@ -60,7 +60,7 @@ func (n Node) Restore(ctx context.Context, q Restoration) error {
 
 // FindState returns this node's states of a guest, from the newest to the one with a name.
 func (n Node) FindState(vmid uint32, name string) (states []replica.OlderState, isPinned bool, err error) {
-	r, err := replica.Read(view.Dir(n.Tree), vmid)
+	r, err := replica.Read(view.Of(n.Tree), vmid)
 	states = r.StatesOn(n.Name)
 	i := slices.IndexFunc(states, func(o replica.OlderState) bool { return o.Time != 0 && o.Name() == name })
 	own := r.Copies[n.Name]

@@ -11,7 +11,7 @@ import (
 	"etcpve/agents/replication/blocks"
 	"etcpve/agents/replication/protocol"
 	"etcpve/agents/replication/volumes"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // suspendJournals keeps the journals of a run that the source has broken off, for its next run.
@@ -55,7 +55,7 @@ func (k *keeper) dropSuspended(except map[string]journal) error {
 		if _, stays := except[volume]; stays {
 			continue
 		}
-		if err := draft.IgnoreMissing(os.Remove(j.Path)); err != nil {
+		if err := pvefs.IgnoreMissing(os.Remove(j.Path)); err != nil {
 			return err
 		}
 	}

@@ -48,7 +48,7 @@ func (s *source) Prepare(ctx context.Context) (received map[string]string, err e
 			received[name] = v.placement.Base
 		}
 	}
-	storages, e := view.Dir(s.node.Tree).Storages()
+	storages, e := view.Of(s.node.Tree).Storages()
 	if err = errors.Join(err, e); err != nil {
 		return nil, err
 	}
@@ -263,7 +263,7 @@ func (s *source) setAsideDifferingCopies(ctx context.Context) error {
 
 // Purge has the target delete its copy, if this job has made one.
 func (s *source) Purge(ctx context.Context) error {
-	v := view.Dir(s.node.Tree)
+	v := view.Of(s.node.Tree)
 	r, e1 := replica.Read(v, s.job.VMID)
 	jobs, e2 := replica.ReadJobs(v)
 	c := r.Copies[s.job.Target]

@@ -128,7 +128,7 @@ func (n Node) replicateOnce(ctx context.Context, j Job, now int64, say Say, p pu
 	if err := n.release(ctx, j.VMID); err != nil {
 		return done, err
 	}
-	if s.record, err = replica.Read(view.Dir(n.Tree), j.VMID); err != nil {
+	if s.record, err = replica.Read(view.Of(n.Tree), j.VMID); err != nil {
 		return done, err
 	}
 	if s.copied = s.record.Copies[j.Target]; j.Remove == "full" {
@@ -212,7 +212,7 @@ func (s *source) noteReturnedVolumes(ctx context.Context) error {
 
 // choose returns what is replicated of the guest.
 func (s *source) choose(c *guest.Config) (drives.Selection, error) {
-	storages, err := view.Dir(s.node.Tree).Storages()
+	storages, err := view.Of(s.node.Tree).Storages()
 	if err == nil {
 		err = drives.CheckStorages(c, storages)
 	}

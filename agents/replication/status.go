@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"path"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -15,7 +14,6 @@ import (
 	"etcpve/agents/replication/schedule"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
 )
 
 // A Status is what is known of a job on the node of its guest.
@@ -42,7 +40,7 @@ func (n Node) observeJobs(w wantedState) Seen {
 			s.Checked[target] = 0
 		}
 	}
-	if info, err := treefile.Stat(filepath.Join(n.Tree, replica.File)); err == nil {
+	if info, err := n.Tree.Stat(replica.File); err == nil {
 		s.JobsSaved = info.ModTime().Unix()
 	}
 	return s
@@ -72,14 +70,14 @@ func statuses(w wantedState, seen Seen) (all []Status) {
 
 // Statuses returns the jobs of this node's guests.
 func (n Node) Statuses() ([]Status, error) {
-	w, err := readWanted(view.Dir(n.Tree), n.Name)
+	w, err := readWanted(view.Of(n.Tree), n.Name)
 	return statuses(w, n.observeJobs(w)), err
 }
 
 // WhyNotRun says why a job that Statuses lacks does not run, although its guest belongs to this node. It is ""
 // for the jobs of other nodes, of standbys, and of guests that are being handed over.
 func (n Node) WhyNotRun(id string, vmid uint32) (layout.Kind, string) {
-	v := view.Dir(n.Tree)
+	v := view.Of(n.Tree)
 	g, found, _ := ownerOf(v, vmid) // a guest that cannot be found belongs to no node
 	if !found || g.Node != n.Name {
 		return "", ""
@@ -99,7 +97,7 @@ func (n Node) WhyNotRun(id string, vmid uint32) (layout.Kind, string) {
 
 // Guests returns all guests of the cluster that have a job or a copy, in the order of their VMIDs.
 func (n Node) Guests() (all []Guest, err error) {
-	w, err := readWanted(view.Dir(n.Tree), n.Name)
+	w, err := readWanted(view.Of(n.Tree), n.Name)
 	for _, vmid := range slices.Sorted(maps.Keys(w.Guests)) {
 		if g := w.Guests[vmid]; g.Exists {
 			all = append(all, *g)

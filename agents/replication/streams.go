@@ -94,7 +94,7 @@ func (s *session) placeStream(ctx context.Context, at *slot, own replica.Copy, d
 // isEarlierCopy reports whether a volume that the record does not list is the copy that an earlier job
 // has left at the snapshot base. One with a newer snapshot of the guest has been in use since.
 func (s *session) isEarlierCopy(ctx context.Context, volume, base string) bool {
-	r, e1 := replica.Read(view.Dir(s.node.Tree), s.guest.VMID)
+	r, e1 := replica.Read(view.Of(s.node.Tree), s.guest.VMID)
 	snapshots, e2 := volumes.Snapshots(ctx, s.guest.Catalog, volume)
 	own, names := r.Copies[s.node.Name], volumes.Names(snapshots)
 	isOfGuest := func(name string) bool { return !strings.HasPrefix(name, storage.ReplicationPrefix) }
@@ -135,7 +135,7 @@ func (s *session) freeName(ctx context.Context, o protocol.Offer, same string) (
 // seedStream fills a new volume with the snapshots that the source shares with the volume on which
 // the guest ran here before a takeover.
 func (s *session) seedStream(ctx context.Context, at *slot) error {
-	record, err := replica.Read(view.Dir(s.node.Tree), s.guest.VMID)
+	record, err := replica.Read(view.Of(s.node.Tree), s.guest.VMID)
 	if err != nil {
 		return err
 	}
@@ -183,7 +183,7 @@ func (s *session) receiveStream(ctx context.Context, at *slot, base, name string
 // revert gives the streamed volumes of a complete copy the content of its state, and deletes the
 // snapshots that their sources did not have then, except for those of older states. It may be repeated.
 func (k *keeper) revert(ctx context.Context, own replica.Copy) error {
-	record, err := replica.Read(view.Dir(k.node.Tree), k.guest.VMID)
+	record, err := replica.Read(view.Of(k.node.Tree), k.guest.VMID)
 	if err != nil {
 		return err
 	}

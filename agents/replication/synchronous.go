@@ -305,7 +305,7 @@ func (n Node) isMirroring(vmid uint32) bool {
 	if !n.has(vmid, mirrorFile) {
 		return false
 	}
-	r, err := replica.Read(view.Dir(n.Tree), vmid)
+	r, err := replica.Read(view.Of(n.Tree), vmid)
 	return err == nil && r.InSync() != "" // in doubt, a run does not suspend the mirror
 }
 

@@ -31,7 +31,7 @@ func (k *keeper) takeOver(ctx context.Context, force bool) error {
 	if err := k.settle(ctx); err != nil {
 		return err
 	}
-	v := view.Dir(k.node.Tree)
+	v := view.Of(k.node.Tree)
 	r, e1 := replica.Read(v, k.guest.VMID)
 	c, e2 := k.guest.Load(ctx, k.guest.VMID)
 	storages, e3 := v.Storages()
@@ -83,7 +83,7 @@ func (k *keeper) recoverGuest(ctx context.Context) error {
 	if err == nil {
 		return nil
 	}
-	if w, _ := readWanted(view.Dir(k.node.Tree), k.node.Name); w.Guests[k.guest.VMID] != nil {
+	if w, _ := readWanted(view.Of(k.node.Tree), k.node.Name); w.Guests[k.guest.VMID] != nil {
 		_ = k.node.recordFault(ctx, w.Guests[k.guest.VMID]) // the periodic check does that too
 	}
 	return err
@@ -99,7 +99,7 @@ type Activation struct {
 
 // Activate checks this node's copy of a stopped guest, takes the guest's file, and makes the copy live.
 func (n Node) Activate(ctx context.Context, q Activation) error {
-	v := view.Dir(n.Tree)
+	v := view.Of(n.Tree)
 	g, found, e1 := v.Locate(q.VMID)
 	r, e2 := replica.Read(v, q.VMID)
 	services, e3 := v.HA()
@@ -151,7 +151,7 @@ func (n Node) Activate(ctx context.Context, q Activation) error {
 func (n Node) checkHAWaitsForCopy(v *view.View, g layout.Guest) error {
 	text, e1 := v.Text(resources.StatusFile)
 	status, e2 := resources.ParseStatus(text)
-	members, e3 := v.MembersIfMounted()
+	members, e3 := v.Members()
 	needs, e4 := placement.ReadNeeds(v, g)
 	if err := errors.Join(e1, e2, e3, e4); err != nil {
 		return err
@@ -168,7 +168,7 @@ func (n Node) checkHAWaitsForCopy(v *view.View, g layout.Guest) error {
 
 // checkOwner refuses if the guest has moved on.
 func (k *keeper) checkOwner() error {
-	g, found, err := ownerOf(view.Dir(k.node.Tree), k.guest.VMID)
+	g, found, err := ownerOf(view.Of(k.node.Tree), k.guest.VMID)
 	if err == nil && (!found || g.Node != k.node.Name) {
 		err = fmt.Errorf("%s is no longer on this node", k.guest.Name())
 	}
@@ -245,7 +245,7 @@ func (k *keeper) finishTakeover(ctx context.Context, own replica.Copy, t replica
 // adopt is for a guest that needs no copy here: it already runs, or its volumes have come in another
 // way, such as from a backup. The copy may be all that is left of the old node's data, so it is kept.
 func (k *keeper) adopt(ctx context.Context, c *guest.Config, storages *section.Document, running bool) error {
-	r, err := replica.Read(view.Dir(k.node.Tree), k.guest.VMID)
+	r, err := replica.Read(view.Of(k.node.Tree), k.guest.VMID)
 	if own := r.Copies[k.node.Name]; err == nil && !running && !own.Diverged && len(own.Volumes()) > 0 {
 		err = k.setAside(ctx, r, drives.LocalDisks(c, storages))
 	}

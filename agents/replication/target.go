@@ -133,7 +133,7 @@ func (s *session) begin(ctx context.Context, q protocol.Request) (context.Contex
 	if q.Protocol != protocol.Version || q.Ask != protocol.AskPrepare && q.Ask != protocol.AskPurge {
 		return nil, nil, fmt.Errorf("unknown request '%s' of replication protocol %d; upgrade this node", q.Ask, q.Protocol)
 	}
-	g, found, err := ownerOf(view.Dir(s.node.Tree), q.VMID)
+	g, found, err := ownerOf(view.Of(s.node.Tree), q.VMID)
 	if err != nil || !found {
 		return nil, nil, errors.Join(err, fmt.Errorf("guest %d does not exist", q.VMID))
 	}
@@ -157,7 +157,7 @@ const turnWait = 15 * time.Second
 
 // checkSource refuses a node that does not have the guest's live volumes.
 func (s *session) checkSource(r replica.Record) error {
-	g, found, err := ownerOf(view.Dir(s.node.Tree), s.guest.VMID)
+	g, found, err := ownerOf(view.Of(s.node.Tree), s.guest.VMID)
 	switch {
 	case err != nil:
 		return err
@@ -359,7 +359,7 @@ func (s *session) purge(ctx context.Context) error {
 
 // freeObsolete deletes the volumes that this node's copy no longer needs.
 func (k *keeper) freeObsolete(ctx context.Context) error {
-	r, err := replica.Read(view.Dir(k.node.Tree), k.guest.VMID)
+	r, err := replica.Read(view.Of(k.node.Tree), k.guest.VMID)
 	own := r.Copies[k.node.Name]
 	if err != nil || len(own.Obsolete) == 0 {
 		return err
@@ -393,7 +393,7 @@ func (k *keeper) free(ctx context.Context, volume string, needed []string) error
 	if err != nil || users.Others {
 		return err
 	}
-	if r, err := replica.Read(view.Dir(k.node.Tree), k.guest.VMID); err != nil || len(users.Own) > 0 && r.IsLiveOn(k.node.Name) {
+	if r, err := replica.Read(view.Of(k.node.Tree), k.guest.VMID); err != nil || len(users.Own) > 0 && r.IsLiveOn(k.node.Name) {
 		return err
 	}
 	k.note("deleting the obsolete copy '%s'", volume)

@@ -27,7 +27,7 @@ func (a *Agent) watch(ctx context.Context) {
 	for {
 		began := time.Now()
 		err := reconcile.Recover(a.log, func() error {
-			w, err := readWanted(view.Dir(a.node.Tree), a.node.Name)
+			w, err := readWanted(view.Of(a.node.Tree), a.node.Name)
 			if err != nil {
 				return err
 			}
@@ -126,7 +126,7 @@ func (n Node) checkStoppedGuests(ctx context.Context, w wantedState) (failures e
 
 // hasChangedSinceRun reports whether a volume may have been written since a job's last run.
 func (n Node) hasChangedSinceRun(ctx context.Context, j Job) bool {
-	r, err := replica.Read(view.Dir(n.Tree), j.VMID)
+	r, err := replica.Read(view.Of(n.Tree), j.VMID)
 	if err != nil { // the status reports it, and the next check looks again
 		return false
 	}
@@ -164,7 +164,7 @@ func (n Node) notifyOfLapses(ctx context.Context, w wantedState, before map[stri
 		if s.Lapse == noLapse || s.Disabled || s.Error != "" && s.Lapse != lapseTooOld { // a failed run has notified
 			continue
 		}
-		if IsAway(view.Dir(n.Tree), s.Target) {
+		if IsAway(view.Of(n.Tree), s.Target) {
 			continue
 		}
 		key := fmt.Sprint(s.ID, " ", s.Lapse)
@@ -180,7 +180,7 @@ func (n Node) notifyOfLapses(ctx context.Context, w wantedState, before map[stri
 // that have been shut down. A run that fails now counts as postponed: its target may be going down too.
 func (a *Agent) Leave(ctx context.Context) error {
 	n := a.node
-	w, err := readWanted(view.Dir(n.Tree), n.Name)
+	w, err := readWanted(view.Of(n.Tree), n.Name)
 	if err != nil || len(w.Jobs) == 0 || n.LastRunTime == nil {
 		return nil // without the tree, no run can be recorded
 	}

@@ -26,7 +26,7 @@ import (
 	"etcpve/cfs/format/rules/refs"
 	"etcpve/cfs/format/secret"
 	format "etcpve/cfs/format/text"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // The forms in which answers are given, by the beginning of the path. Pages are told
@@ -170,7 +170,7 @@ func (a *Agent) do(r *http.Request, m *method.Method, c *method.Call) (data any,
 	if m.Verb() == http.MethodGet {
 		who = ""
 	}
-	err = draft.For(a.Tree, who, func() (err error) {
+	err = a.Tree.As(who, func() (err error) {
 		defer func() { // net/http would drop the connection, and log it as a caller's doing
 			if fault := recover(); fault != nil {
 				a.Log.Error("method failed", "path", r.URL.Path, "err", fault, "stack", string(debug.Stack()))
@@ -180,11 +180,11 @@ func (a *Agent) do(r *http.Request, m *method.Method, c *method.Call) (data any,
 		if err := a.revealSecrets(r.Context(), m, c); err != nil {
 			return err
 		}
-		data, err = m.Do(refs.Guard(quota.For(task.AskedBy(r.Context(), c), a.Tree, who)), c)
+		data, err = m.Do(refs.Guard(quota.For(task.AskedBy(r.Context(), c), who)), c)
 		data = a.hideSecrets(m, c, data)
 		return err
 	})
-	return data, draft.Explain(err)
+	return data, pvefs.Explain(err)
 }
 
 // receive reads the body of a request: not more than somebody may send, and not for

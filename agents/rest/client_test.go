@@ -3,7 +3,6 @@ package rest_test
 import (
 	"context"
 	"net/http"
-	"path/filepath"
 	"testing"
 
 	"etcpve/agents/kit/method"
@@ -28,7 +27,7 @@ func TestOnlyANamedProxyGivesTheClientsAddress(t *testing.T) {
 		{trusted, "X-Forwarded-For: [2001:db8::1]:443", "2001:db8::1"},
 	} {
 		tree.Put("pveproxy", c.file)
-		s = tree.Serve(methods, func(o *rest.Options) { o.SettingsFile = filepath.Join(tree.Dir, "pveproxy") })
+		s = tree.Serve(methods, func(o *rest.Options) { o.SettingsFile = tree.Mount.Path("pveproxy") })
 		if _, got := s.Ask("GET", "/api2/json/from", c.sent, nil); got != `{"data":"`+c.want+`"}` {
 			t.Errorf("%q with %q: got %s, want %s", c.sent, c.file, got, c.want)
 		}

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"io/fs"
 	"net/http"
-	"os"
-	"path/filepath"
 	"unicode/utf8"
 
 	"etcpve/cfs/format/datacenter"
@@ -15,7 +13,7 @@ import (
 // consent answers with the text that people have to accept before they log in, so it needs no
 // ticket. Proxmox VE stores the text in base64; one that is not is taken as it is.
 func (a *Agent) consent(w http.ResponseWriter, r *http.Request) {
-	options, err := os.ReadFile(filepath.Join(a.Tree, datacenter.File))
+	options, err := a.Tree.ReadFile(datacenter.File)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"net/url"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -72,6 +71,6 @@ func unknownNode(node string) error {
 
 // isNode reports whether there is a node of a name, whether or not it answers.
 func (a *Agent) isNode(name string) bool {
-	_, err := os.Stat(filepath.Join(a.Tree, "nodes", name))
+	_, err := a.Tree.Stat(filepath.Join("nodes", name))
 	return name == a.Node || err == nil
 }

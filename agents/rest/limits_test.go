@@ -59,7 +59,7 @@ func TestConnectionsAreLimited(t *testing.T) {
 	tree := resttest.NewTree(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	tree.Must(err)
-	a, port := rest.New(rest.Options{Tree: tree.Dir, Node: "n1", Who: tree.Who, Log: slog.New(slog.DiscardHandler)}), rest.Port("")
+	a, port := rest.New(rest.Options{Tree: tree.Mount, Node: "n1", Who: tree.Who, Log: slog.New(slog.DiscardHandler)}), rest.Port("")
 	port.MaxConns = 1
 	done := make(chan error, 1)
 	go func() { done <- fronttest.Serve(t.Context(), l, port, a.Certificate, a.Serve) }()

@@ -20,7 +20,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/sample"
-	"etcpve/cfs/format/members"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
@@ -137,17 +137,13 @@ func (a *Agent) moreGauges(ctx context.Context, add func(s series, value any, la
 
 // cluster tells how the cluster file system is.
 func (a *Agent) cluster(add func(s series, value any, labels ...string)) error {
-	text, err := os.ReadFile(filepath.Join(a.Tree, ".members"))
-	if err != nil {
-		return err
-	}
-	m, err := members.Parse(text)
+	m, err := view.Of(a.Tree).Members()
 	if err != nil {
 		return err
 	}
 	add(series{"pve_cluster_info", "gauge", "Information about the cluster as seen by this node, in the labels."}, 1, label("id", "cluster/"+m.Name), label("nodes", fmt.Sprint(len(m.Nodes))), label("quorate", fmt.Sprint(method.Flag(m.Quorate || !m.Cluster))))
 	add(series{"etcpve_quorate", "gauge", "Whether this node has quorum and can save files."}, method.Flag(m.Quorate || !m.Cluster))
-	refused, err := os.ReadFile(filepath.Join(a.Tree, ".rejected"))
+	refused, err := a.Tree.ReadFile(".rejected")
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
@@ -158,7 +154,7 @@ func (a *Agent) cluster(add func(s series, value any, labels ...string)) error {
 // fileSystem tells how full the cluster file system is.
 func (a *Agent) fileSystem(add func(s series, value any, labels ...string)) error {
 	var s syscall.Statfs_t
-	if err := syscall.Statfs(a.Tree, &s); err != nil {
+	if err := syscall.Statfs(a.Tree.Dir(), &s); err != nil {
 		return err
 	}
 	add(series{"etcpve_cfs_size_bytes", "gauge", "Capacity of the cluster file system in bytes."}, s.Blocks*uint64(s.Bsize))
@@ -174,7 +170,7 @@ const ProcessStatusPrefix = "process-"
 func (a *Agent) agents(add func(s series, value any, labels ...string)) error {
 	counts := map[reconcile.State]int{}
 	for _, pattern := range []string{"*.cfg", "*/*.cfg", "firewall/*", "nodes/" + a.Node + "/*", "nodes/" + a.Node + "/*/*.conf"} {
-		paths, err := fs.Glob(os.DirFS(filepath.Join(a.Tree, ".status")), pattern)
+		paths, err := fs.Glob(os.DirFS(a.Tree.Path(".status")), pattern)
 		if err != nil {
 			return err
 		}

@@ -19,6 +19,7 @@ import (
 	"etcpve/agents/kit/front"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Limits of what a caller may send, and how slowly.
@@ -38,7 +39,7 @@ func Port(socket string) front.Port {
 
 // Options say what an agent serves. Those behind Log have defaults.
 type Options struct {
-	Tree    string                // the cluster file system
+	Tree    pvefs.Tree            // the cluster file system
 	Node    string                // the local node
 	Who     *access.Authenticator // knows callers
 	Methods []method.Method

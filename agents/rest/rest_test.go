@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/url"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -130,7 +129,7 @@ func TestSessionsOutlastTheTree(t *testing.T) {
 	s := tree.Serve(methods())
 	ticket, err := tree.Who.Ticket("ann@pve")
 	tree.Must(err)
-	tree.Must(os.Remove(filepath.Join(tree.Dir, "authkey.pub")))
+	tree.Must(os.Remove(tree.Mount.Path("authkey.pub")))
 	if status, body := s.Ask("GET", "/api2/json/any/n1", "Cookie: PVEAuthCookie="+url.QueryEscape(ticket), nil); status != 503 {
 		t.Errorf("%d %s", status, body)
 	}
@@ -158,11 +157,11 @@ func TestOtherNodesAreAsked(t *testing.T) {
 	tree.Must(err)
 	tree.Put(".members", `{"nodename":"n1","cluster":{"quorate":1},"nodelist":{"n1":{"online":1},"n2":{"online":1,"ip":"`+address+`"}}}`)
 	for _, name := range []string{"pve-ssl.pem", "pve-ssl.key"} {
-		text, err := os.ReadFile(filepath.Join(tree.Dir, "nodes/n1", name))
+		text, err := os.ReadFile(tree.Mount.Path("nodes/n1", name))
 		tree.Must(err)
 		tree.Put("nodes/n2/"+name, string(text))
 	}
-	other := rest.New(rest.Options{Tree: tree.Dir, Node: "n2", Who: tree.Who, Methods: list, Log: slog.New(slog.DiscardHandler)})
+	other := rest.New(rest.Options{Tree: tree.Mount, Node: "n2", Who: tree.Who, Methods: list, Log: slog.New(slog.DiscardHandler)})
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- resttest.ServeTLS(ctx, other, l) }()

@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/sample"
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/guestlist"
 )
 
@@ -22,11 +22,11 @@ import (
 func pusher(t *testing.T, server http.HandlerFunc) func() reconcile.Document {
 	web := httptest.NewServer(server)
 	t.Cleanup(web.Close)
-	tree, now := t.TempDir(), time.Now()
-	write(t, filepath.Join(tree, ".status/.keep"), "")
-	write(t, filepath.Join(tree, "nodes/n1/lxc/100.conf"), "\n")
+	tree, now := pvefs.At(t.TempDir()), time.Now()
+	write(t, tree.Path(".status/.keep"), "")
+	write(t, tree.Path("nodes/n1/lxc/100.conf"), "\n")
 	guestlist.Write(t, tree)
-	write(t, filepath.Join(tree, ServersFile), fmt.Sprintf("influxdb: db\n\tserver 127.0.0.1\n\tport %d\n\tinfluxdbproto http\n\ttimeout 60\n", web.Listener.Addr().(*net.TCPAddr).Port))
+	write(t, tree.Path(ServersFile), fmt.Sprintf("influxdb: db\n\tserver 127.0.0.1\n\tport %d\n\tinfluxdbproto http\n\ttimeout 60\n", web.Listener.Addr().(*net.TCPAddr).Port))
 	a := New(Options{Tree: tree, Node: "n1", Machine: emptyMachine, Log: slog.New(slog.DiscardHandler)})
 	a.storagePoints["local"] = storagePoint("n1", &storage.Config{ID: "local", Type: "dir"}, storage.Status{}, true, now)
 	return func() reconcile.Document {

@@ -2,8 +2,6 @@ package statistics
 
 import (
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -70,7 +68,7 @@ func (a *Agent) points(s sample.Samples) (all []point, err error) {
 		all = a.Machine.points(n)
 	}
 	guests, err := guestkit.All(a.Tree)
-	text, _ := os.ReadFile(filepath.Join(a.Tree, vmlist.LabelsFile)) // without it, guests have no tags
+	text, _ := a.Tree.ReadFile(vmlist.LabelsFile) // without it, guests have no tags
 	labels := vmlist.ParseLabels(string(text))
 	for _, g := range guests {
 		if v, ok := s.Guests[g.VMID]; ok && g.Node == a.Node {

@@ -13,15 +13,16 @@ import (
 	"etcpve/agents/kit/sample"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/vmlist"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/guestlist"
 )
 
 func examplePoints(t *testing.T) []point {
 	t.Helper()
-	tree, sys := t.TempDir(), t.TempDir()
-	write(t, filepath.Join(tree, "nodes/n1/lxc/101.conf"), "\n")
+	tree, sys := pvefs.At(t.TempDir()), t.TempDir()
+	write(t, tree.Path("nodes/n1/lxc/101.conf"), "\n")
 	guestlist.Write(t, tree)
-	write(t, filepath.Join(tree, vmlist.LabelsFile), "101 tags web;42\n")
+	write(t, tree.Path(vmlist.LabelsFile), "101 tags web;42\n")
 	write(t, filepath.Join(sys, "class/net/eth0.5/statistics/rx_bytes"), "11\n")
 	write(t, filepath.Join(sys, "class/net/eth0.5/statistics/tx_bytes"), "12\n")
 	at := time.Unix(1, 0)

@@ -13,8 +13,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -46,7 +44,7 @@ func positive(setting string, preset int) int {
 
 // push sends what was measured to all servers that are not busy still.
 func (a *Agent) push(ctx context.Context, content []byte) {
-	text, err := os.ReadFile(filepath.Join(a.Tree, ServersFile))
+	text, err := a.Tree.ReadFile(ServersFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		a.tell("metric servers", err)
 		return
@@ -100,7 +98,7 @@ func (a *Agent) send(ctx context.Context, s section.Parsed, get func(string) str
 	case cmp.Or(get("influxdbproto"), "udp") == "udp":
 		return packets(ctx, "udp", at, get("mtu"), influx(points, true))
 	}
-	token, err := os.ReadFile(filepath.Join(a.Tree, TokenFile(s.ID)))
+	token, err := a.Tree.ReadFile(TokenFile(s.ID))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

@@ -8,12 +8,12 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"etcpve/agents/kit/sample"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/guestlist"
 )
 
@@ -38,14 +38,14 @@ func TestServersGetWhatIsMeasured(t *testing.T) {
 	}
 	defer udp.Close()
 	_, plain, _ := net.SplitHostPort(udp.LocalAddr().String())
-	tree := t.TempDir()
-	write(t, filepath.Join(tree, ServersFile), fmt.Sprintf("influxdb: one\n\tserver 127.0.0.1\n\tport %s\n\tinfluxdbproto http\n\ngraphite: two\n\tserver 127.0.0.1\n\tport %s\n\n"+
+	tree := pvefs.At(t.TempDir())
+	write(t, tree.Path(ServersFile), fmt.Sprintf("influxdb: one\n\tserver 127.0.0.1\n\tport %s\n\tinfluxdbproto http\n\ngraphite: two\n\tserver 127.0.0.1\n\tport %s\n\n"+
 		"opentelemetry: three\n\tserver 127.0.0.1\n\tport %s\n\totel-protocol http\n\totel-headers eyJBdXRob3JpemF0aW9uIjoia2V5In0=\n"+
 		"\totel-resource-attributes eyJzaXRlIjoid2VzdCJ9\n\ngraphite: off\n\tserver 127.0.0.1\n\tport 1\n\tdisable 1\n", port, plain, port))
-	write(t, filepath.Join(tree, TokenFile("one")), "secret\n")
-	write(t, filepath.Join(tree, "nodes/n1/qemu-server/100.conf"), "\n")
-	write(t, filepath.Join(tree, "nodes/n2/qemu-server/101.conf"), "\n")
-	guestlist.Write(t, tree)
+	write(t, tree.Path(TokenFile("one")), "secret\n")
+	write(t, tree.Path("nodes/n1/qemu-server/100.conf"), "\n")
+	write(t, tree.Path("nodes/n2/qemu-server/101.conf"), "\n")
+	guestlist.WriteSingleNode(t, tree)
 	at := time.Unix(1700000000, 0)
 	lines := sample.Node{Name: "n1", Time: at, Uptime: sample.Count(5), CPU: sample.Share(0.5)}.Line()
 	for _, vmid := range []uint32{100, 101} {
@@ -86,10 +86,10 @@ func TestInfluxDBGetsSmallPortions(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer udp.Close()
-	tree := t.TempDir()
-	write(t, filepath.Join(tree, "nodes/n1/config"), "")
+	tree := pvefs.At(t.TempDir())
+	write(t, tree.Path("nodes/n1/config"), "")
 	guestlist.Write(t, tree)
-	write(t, filepath.Join(tree, ServersFile), fmt.Sprintf("influxdb: one\n\tserver 127.0.0.1\n\tport %d\n\ninfluxdb: two\n\tserver 127.0.0.1\n\tport %d\n\tinfluxdbproto http\n\tmax-body-size 70\n",
+	write(t, tree.Path(ServersFile), fmt.Sprintf("influxdb: one\n\tserver 127.0.0.1\n\tport %d\n\ninfluxdb: two\n\tserver 127.0.0.1\n\tport %d\n\tinfluxdbproto http\n\tmax-body-size 70\n",
 		udp.LocalAddr().(*net.UDPAddr).Port, web.Listener.Addr().(*net.TCPAddr).Port))
 	a := New(Options{Tree: tree, Node: "n1", Machine: emptyMachine, Log: slog.New(slog.DiscardHandler)})
 	a.push(t.Context(), []byte(sample.Node{Name: "n1", Time: time.Unix(1700000000, 0), Uptime: sample.Count(5), CPU: sample.Share(0.5)}.Line()))

@@ -11,8 +11,6 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -21,6 +19,7 @@ import (
 	"etcpve/agents/kit/sample"
 	"etcpve/agents/statistics/roundrobin"
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Interval is how often everything is measured.
@@ -32,8 +31,8 @@ const flushEvery = 6
 
 // Options say where an agent works. Tree, Node and Log are required.
 type Options struct {
-	Tree     string // where the cluster file system is mounted
-	Node     string // the local node
+	Tree     pvefs.Tree // where the cluster file system is mounted
+	Node     string     // the local node
 	Storages storage.Catalog
 	Machine  Machine
 	Files    roundrobin.Files
@@ -87,7 +86,7 @@ func (a *Agent) Run(ctx context.Context) error {
 func (a *Agent) Round(ctx context.Context, now time.Time) {
 	a.tell("node", a.publish([]string{a.Machine.Measure(a.Node, now).Line()}))
 	a.askStorages(ctx, now)
-	content, err := os.ReadFile(filepath.Join(a.Tree, sample.File))
+	content, err := a.Tree.ReadFile(sample.File)
 	a.tell("samples", err)
 	lasting := sample.Lasting(content)
 	a.Files.Add(sample.Rows(lasting), now)

@@ -14,7 +14,8 @@ import (
 
 	"etcpve/agents/statistics/roundrobin"
 	"etcpve/agents/storage"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
+	"etcpve/cfs/layout/statefile"
 )
 
 func write(t *testing.T, name, content string) {
@@ -22,7 +23,7 @@ func write(t *testing.T, name, content string) {
 	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := draft.Save(name, []byte(content), 0o644); err != nil {
+	if err := statefile.WriteUnsynced(name, []byte(content), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -90,9 +91,9 @@ func (disk) Status(ctx context.Context, c *storage.Config) (storage.Status, erro
 }
 
 func TestStoragesAreMeasuredWhileOneHangs(t *testing.T) {
-	tree := t.TempDir()
-	write(t, filepath.Join(tree, ".rrd"), "")
-	write(t, filepath.Join(tree, "storage.cfg"), "dir: hangs\n\tpath /x\n\ndir: broken\n\tpath /y\n\ndir: good\n\tpath /z\n\ndir: elsewhere\n\tpath /z\n\tnodes n2\n\ndir: off\n\tpath /z\n\tdisable 1\n")
+	tree := pvefs.At(t.TempDir())
+	write(t, tree.Path(".rrd"), "")
+	write(t, tree.Path("storage.cfg"), "dir: hangs\n\tpath /x\n\ndir: broken\n\tpath /y\n\ndir: good\n\tpath /z\n\ndir: elsewhere\n\tpath /z\n\tnodes n2\n\ndir: off\n\tpath /z\n\tdisable 1\n")
 	a := New(Options{Tree: tree, Node: "n1", Log: slog.New(slog.DiscardHandler), Machine: *machine(t),
 		Files:    roundrobin.Files{Dir: t.TempDir()},
 		Storages: storage.Catalog{Tree: tree, Node: "n1", Plugins: map[string]storage.Plugin{"dir": disk{}}}})
@@ -126,8 +127,8 @@ func TestNothingIsLostWhenTheAgentEnds(t *testing.T) {
 	if _, err := exec.LookPath("rrdtool"); err != nil {
 		t.Skip("no rrdtool on this machine: ", err)
 	}
-	tree, db := t.TempDir(), t.TempDir()
-	write(t, filepath.Join(tree, ".rrd"), "")
+	tree, db := pvefs.At(t.TempDir()), t.TempDir()
+	write(t, tree.Path(".rrd"), "")
 	a := New(Options{Tree: tree, Node: "n1", Log: slog.New(slog.DiscardHandler), Machine: *machine(t),
 		Files: roundrobin.Files{Dir: db}, Storages: storage.Catalog{Tree: tree, Node: "n1"}})
 	ctx, cancel := context.WithCancel(t.Context())

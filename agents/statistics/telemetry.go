@@ -10,24 +10,23 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"etcpve/cfs/format/members"
+	"etcpve/cfs/format/view"
 )
 
 // sendTelemetry pushes points to a collector of OpenTelemetry.
 func (a *Agent) sendTelemetry(ctx context.Context, at string, get func(string) string, points []point) error {
 	headers, e1 := pairs(get, "otel-headers")
 	resource, e2 := pairs(get, "otel-resource-attributes")
-	if err := errors.Join(e1, e2); err != nil {
+	cluster, e3 := view.Of(a.Tree).Members()
+	if err := errors.Join(e1, e2, e3); err != nil {
 		return err
 	}
-	about := map[string]string{"service.name": "proxmox-ve", "proxmox.node": a.Node, "proxmox.cluster": a.clusterName()}
+	about := map[string]string{"service.name": "proxmox-ve", "proxmox.node": a.Node, "proxmox.cluster": cmp.Or(cluster.Name, "single-node")}
 	maps.Copy(about, resource)
 	header := http.Header{"Content-Type": {"application/json"}}
 	for name, value := range headers {
@@ -51,13 +50,6 @@ func pairs(get func(string) string, key string) (all map[string]string, err erro
 		return nil, fmt.Errorf("%s: %s: %w", ServersFile, key, err)
 	}
 	return all, nil
-}
-
-// clusterName is the name of the cluster in the resource attributes.
-func (a *Agent) clusterName() string {
-	text, _ := os.ReadFile(filepath.Join(a.Tree, ".members"))
-	m, _ := members.Parse(text) // a node that is in no cluster has no name for it
-	return cmp.Or(m.Name, "single-node")
 }
 
 // telemetryNames returns the beginning of a point's metric names, and its attributes.

@@ -14,7 +14,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/storagetest"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/mounted"
 )
 
@@ -25,7 +25,7 @@ func (*dead) Activate(context.Context, *storage.Config) error { return storage.E
 
 func newCatalog(t *testing.T, cfg string) (storage.Catalog, *storagetest.Memory) {
 	t.Helper()
-	c := storage.Catalog{Tree: mounted.Node(t, "n1"), Node: "n1", Locks: t.TempDir()}
+	c := storage.Catalog{Tree: pvefs.At(mounted.Node(t, "n1")), Node: "n1", Locks: t.TempDir()}
 	m := &storagetest.Memory{}
 	c.Plugins = map[string]storage.Plugin{"lvmthin": m, "nfs": &dead{}}
 	define(t, c, cfg)
@@ -34,7 +34,7 @@ func newCatalog(t *testing.T, cfg string) (storage.Catalog, *storagetest.Memory)
 
 func define(t *testing.T, c storage.Catalog, cfg string) {
 	t.Helper()
-	if err := draft.Save(filepath.Join(c.Tree, storage.File), []byte(cfg), 0o640); err != nil {
+	if err := c.Tree.Save(storage.File, []byte(cfg)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -50,7 +50,7 @@ func TestAgentAppliesStorageCfg(t *testing.T) {
 	await := func(want string) {
 		t.Helper()
 		for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(10 * time.Millisecond) {
-			text, _ := os.ReadFile(filepath.Join(c.Tree, ".status", storage.File)) // "" while there is none
+			text, _ := os.ReadFile(c.Tree.Path(".status", storage.File)) // "" while there is none
 			if strings.Contains(string(text), want) {
 				return
 			}
@@ -104,7 +104,7 @@ func TestPlanTouchesOnlyWhatDiffers(t *testing.T) {
 
 func TestCatalog(t *testing.T) {
 	c, _ := newCatalog(t, thin+"nfs: nas\n\tpath /mnt/pve/nas\n\tserver s\n\texport /e\n\tnodes n2\n\nfuture: odd\n\tx 1\n")
-	if err := draft.Save(filepath.Join(c.Tree, "nodes/n1/lxc/200.conf"), nil, 0o640); err != nil {
+	if err := c.Tree.Save("nodes/n1/lxc/200.conf", nil); err != nil {
 		t.Fatal(err)
 	}
 	for _, vmid := range []uint32{100, 200} {
@@ -159,7 +159,7 @@ func TestANewAgentTakesOverTheActiveStorages(t *testing.T) {
 	o := storage.Options{Catalog: c, Log: slog.New(slog.DiscardHandler), Record: filepath.Join(t.TempDir(), "storages")}
 	plan := func() (*storage.Agent, []storage.Action) {
 		a := storage.NewAgent(o)
-		wanted, e1 := a.Desired(view.Dir(c.Tree), storage.File)
+		wanted, e1 := a.Desired(view.Of(c.Tree), storage.File)
 		seen, e2 := a.Observe(t.Context(), storage.File, wanted)
 		if err := errors.Join(e1, e2); err != nil {
 			t.Fatal(err)

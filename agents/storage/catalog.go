@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -11,12 +12,12 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Catalog answers for the storages of one node.
 type Catalog struct {
-	Tree    string            // the cluster file system
+	Tree    pvefs.Tree        // the cluster file system
 	Node    string            // the local node
 	Plugins map[string]Plugin // by type
 	Run     Runner            // for copies of volumes
@@ -127,7 +128,7 @@ func (c Catalog) Alloc(ctx context.Context, id string, r Request) (made ID, err 
 	if err != nil {
 		return ID{}, err
 	}
-	owner, _, err := view.Dir(c.Tree).Locate(r.VMID)
+	owner, _, err := view.Of(c.Tree).Locate(r.VMID)
 	if err != nil {
 		return ID{}, err
 	}
@@ -236,7 +237,7 @@ func (c Catalog) List(ctx context.Context, id, content string, vmid uint32) (all
 
 // containers tells which guests of the cluster are containers.
 func (c Catalog) containers() func(vmid uint32) bool {
-	confs, _ := treefile.Glob(filepath.Join(c.Tree, "nodes", "*", "lxc", "*.conf")) // the pattern is well-formed
+	confs, _ := fs.Glob(c.Tree, "nodes/*/lxc/*.conf") // the pattern is well-formed
 	guests := map[string]bool{}
 	for _, path := range confs {
 		guests[strings.TrimSuffix(filepath.Base(path), ".conf")] = true

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"etcpve/cfs/format/cephconf"
-	"etcpve/cfs/layout/treefile"
 )
 
 // defaultKeyrings are where Ceph looks if the configuration names none.
@@ -14,7 +13,7 @@ const defaultKeyrings = "/etc/ceph/$cluster.$name.keyring,/etc/ceph/$cluster.key
 
 // CephKeyrings returns the existing keyring files that a configuration offers a client.
 func CephKeyrings(conf, user string) (paths []string) {
-	text, _ := treefile.ReadFile(conf) // librbd reports one that cannot be read
+	text, _ := os.ReadFile(conf) // librbd reports one that cannot be read
 	var lists []string
 	for _, option := range cephconf.Parse(string(text)).Options() {
 		if option.Key == "keyring" {
@@ -27,7 +26,7 @@ func CephKeyrings(conf, user string) (paths []string) {
 	variables := map[string]string{"cluster": "ceph", "type": "client", "id": user, "name": "client." + user}
 	for path := range strings.SplitSeq(strings.Join(lists, ","), ",") {
 		path = os.Expand(strings.TrimSpace(path), func(name string) string { return variables[name] })
-		if info, err := treefile.Stat(path); err == nil && info.Mode().IsRegular() {
+		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
 			paths = append(paths, path)
 		}
 	}
@@ -37,13 +36,13 @@ func CephKeyrings(conf, user string) (paths []string) {
 // CopyCephConfig writes a configuration and its keys into a directory, for a program that cannot read them
 // where they are. It returns the path of the copy, which has the name of the original.
 func CopyCephConfig(conf, user, dir string) (string, error) {
-	text, err := treefile.ReadFile(conf)
+	text, err := os.ReadFile(conf)
 	if err != nil {
 		return "", err
 	}
 	var keys []byte
 	for _, path := range CephKeyrings(conf, user) {
-		content, err := treefile.ReadFile(path)
+		content, err := os.ReadFile(path)
 		if err != nil {
 			return "", err
 		}

@@ -73,7 +73,7 @@ func (c Catalog) nodesOf(s *Config) ([]string, error) {
 	if !s.Shared() {
 		return []string{c.Node}, nil
 	}
-	names, err := view.Dir(c.Tree).List("nodes")
+	names, err := view.Of(c.Tree).List("nodes")
 	return slices.DeleteFunc(names, func(name string) bool { return !layout.IsNodeName(name) }), err
 }
 

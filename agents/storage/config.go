@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,7 +15,7 @@ import (
 	"etcpve/cfs/format/property"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // File is the file that defines storages, relative to the tree.
@@ -83,8 +82,8 @@ func ParseConfigs(content string) (all []*Config, warnings []string) {
 }
 
 // ReadConfigs reads the storage.cfg of a tree.
-func ReadConfigs(tree string) ([]*Config, []string, error) {
-	text, err := treefile.ReadFile(filepath.Join(tree, File))
+func ReadConfigs(tree pvefs.Tree) ([]*Config, []string, error) {
+	text, err := tree.ReadFile(File)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, nil, err
 	}

@@ -12,7 +12,7 @@ import (
 
 	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/datastore/blob"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Depot returns where a storage keeps deduplicated backups, for a user or token, and the key
@@ -62,8 +62,8 @@ func (c Catalog) checkKey(s *Config) error {
 
 // Key returns the key by which a storage encrypts backups, nil if it does not. It is below
 // the tree.
-func (c *Config) Key(tree string) (*blob.Key, error) {
-	text, err := treefile.ReadFile(filepath.Join(tree, "priv/storage", c.ID+".enc"))
+func (c *Config) Key(tree pvefs.Tree) (*blob.Key, error) {
+	text, err := tree.ReadFile(filepath.Join("priv/storage", c.ID+".enc"))
 	if errors.Is(err, fs.ErrNotExist) && c.Value("encryption-key") == "" {
 		return nil, nil
 	}
@@ -82,11 +82,11 @@ func (c *Config) Key(tree string) (*blob.Key, error) {
 
 // MasterKey returns the key of whoever shall be able to read a storage's encrypted backups
 // without theirs, nil for nobody. It is below the tree.
-func (c *Config) MasterKey(tree string) (*rsa.PublicKey, error) {
+func (c *Config) MasterKey(tree pvefs.Tree) (*rsa.PublicKey, error) {
 	if c.Value("master-pubkey") == "" {
 		return nil, nil
 	}
-	text, err := treefile.ReadFile(filepath.Join(tree, "priv/storage", c.ID+".master.pem"))
+	text, err := tree.ReadFile(filepath.Join("priv/storage", c.ID+".master.pem"))
 	if err != nil {
 		return nil, fmt.Errorf("storage '%s': master-pubkey: %w", c.ID, err)
 	}

@@ -39,7 +39,7 @@ func TestStuckStorageHoldsNobodyUp(t *testing.T) {
 		c, _ := newCatalog(t, thin+"nfs: gone\n\tserver s\n\texport /x\n\tpath /y\n")
 		c.Plugins["nfs"] = p
 		a := storage.NewAgent(storage.Options{Catalog: c, Log: slog.New(slog.DiscardHandler)})
-		w, err := a.Desired(view.Dir(c.Tree), storage.File)
+		w, err := a.Desired(view.Of(c.Tree), storage.File)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -175,7 +175,7 @@ func TestAHangThatTheAgentReportsIsNotWaitedForAgain(t *testing.T) {
 		p := sluggish{&storagetest.Memory{}, new(atomic.Int64), new(atomic.Int64), new(atomic.Int32)}
 		c, _ := newCatalog(t, thin)
 		c.Plugins["lvmthin"] = p
-		dir := filepath.Join(c.Tree, ".status/nodes", c.Node)
+		dir := c.Tree.Path(".status/nodes", c.Node)
 		if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(dir+"/storage.cfg", []byte("error: storage 'thin' is not responding\n"), 0o600)); err != nil {
 			t.Fatal(err)
 		}

@@ -16,7 +16,6 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/storage/hang"
 	"etcpve/agents/storage/mounts"
-	"etcpve/cfs/layout/treefile"
 )
 
 // guardOf returns the guard of a storage. Other settings for the connection make it another storage.
@@ -37,13 +36,13 @@ func (c Catalog) guardOf(s *Config, p Plugin) hang.Guarded {
 
 // guardKey is the key of a storage's guard. Those of its directories on other file systems begin with it.
 func (c Catalog) guardKey(s *Config) string {
-	return fmt.Sprintln(c.Tree, s.ID, s.location(), s.Path())
+	return fmt.Sprintln(c.Tree.Dir(), s.ID, s.location(), s.Path())
 }
 
 func (c Catalog) askingTheAgent(g hang.Guarded) hang.Guarded {
 	text := hang.Error{Name: g.Name}.Error()
 	g.IsReportedHung = func() bool {
-		status, _ := treefile.ReadFile(filepath.Join(c.Tree, ".status/nodes", c.Node, File)) // without it nothing is known
+		status, _ := c.Tree.ReadFile(filepath.Join(".status/nodes", c.Node, File)) // without it nothing is known
 		return strings.Contains(string(status), ": "+text)
 	}
 	return g
@@ -62,7 +61,7 @@ func (c Catalog) probeDirectories(ctx context.Context, s *Config) error {
 
 // guardOfPath returns the guard of a file or directory that is named by its absolute path.
 func (c Catalog) guardOfPath(path string) hang.Guarded {
-	return c.guardOfFileSystem(fmt.Sprintln(c.Tree, path), "'"+path+"'", path)
+	return c.guardOfFileSystem(fmt.Sprintln(c.Tree.Dir(), path), "'"+path+"'", path)
 }
 
 // guardOfFileSystem returns a guard that probes the file system of a path.

@@ -26,7 +26,7 @@ func TestADirectoryDoesNotFallBackToTheDiskBeneathItsMount(t *testing.T) {
 	c.Homes, c.Plugins["dir"] = t.TempDir(), dir.Plugin{}
 	boot := func() error {
 		a := storage.NewAgent(storage.Options{Catalog: c, Log: slog.New(slog.DiscardHandler)})
-		wanted, e1 := a.Desired(view.Dir(c.Tree), "")
+		wanted, e1 := a.Desired(view.Of(c.Tree), "")
 		e2 := a.Apply(t.Context(), "", storage.Action{Activate: true, Config: wanted.Configs["usb"]})
 		_, e3 := a.Observe(t.Context(), "", wanted)
 		return errors.Join(e1, e2, e3)

@@ -12,7 +12,6 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/lock"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
 )
 
 // lockWait is how long to wait for somebody else's work on a storage.
@@ -53,21 +52,21 @@ func (c Catalog) takeLock(ctx context.Context, s *Config, lose func(error)) (fun
 	path, release, err := c.acquire(ctx, s, lose)
 	note := path + "+holder" // no storage has a plus in its ID
 	if err != nil {
-		if holder, _ := treefile.ReadFile(note); len(holder) > 0 {
+		if holder, _ := os.ReadFile(note); len(holder) > 0 {
 			err = fmt.Errorf("%w: held by %s", err, holder)
 		}
 		return nil, err
 	}
-	_ = treefile.Remove(note) // of a holder that has crashed; the lock works without the note
+	_ = os.Remove(note) // of a holder that has crashed; the lock works without the note
 	written := make(chan struct{})
 	timer := time.AfterFunc(noteAfter, func() {
 		defer close(written)
-		_ = treefile.Do(note, func() error { return os.WriteFile(note, []byte(c.describeHolder(ctx)), 0o600) })
+		_ = os.WriteFile(note, []byte(c.describeHolder(ctx)), 0o600)
 	})
 	return func() error {
 		if !timer.Stop() {
 			<-written
-			_ = treefile.Remove(note)
+			_ = os.Remove(note)
 		}
 		return release()
 	}, nil
@@ -77,7 +76,7 @@ func (c Catalog) takeLock(ctx context.Context, s *Config, lose func(error)) (fun
 func (c Catalog) acquire(ctx context.Context, s *Config, lose func(error)) (path string, release func() error, err error) {
 	if name := "storage-" + s.ID; s.Shared() {
 		release, err = lock.Hold(ctx, c.Tree, name, lose)
-		return filepath.Join(c.Tree, layout.LockDir, name), release, err
+		return c.Tree.Path(layout.LockDir, name), release, err
 	}
 	dir, err := c.lockDir()
 	path = filepath.Join(dir, "pve-storage-"+s.ID)

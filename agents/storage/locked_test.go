@@ -9,12 +9,14 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestWorkOnAStorageMayTakeLong(t *testing.T) {
 	for _, shared := range []string{"0", "1"} {
 		synctest.Test(t, func(t *testing.T) {
-			c, s := Catalog{Tree: t.TempDir(), Locks: t.TempDir()}, &Config{ID: "san", Values: map[string]string{"shared": shared}}
+			c, s := Catalog{Tree: pvefs.At(t.TempDir()), Locks: t.TempDir()}, &Config{ID: "san", Values: map[string]string{"shared": shared}}
 			other := func() error { return c.locked(t.Context(), s, func(context.Context) error { return nil }) }
 			err := c.locked(t.Context(), s, func(ctx context.Context) error {
 				time.Sleep(time.Hour)

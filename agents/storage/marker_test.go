@@ -36,7 +36,7 @@ func mountShare(t *testing.T, export, path string) (unmount func() error) {
 // observe starts the agent of a node that has never seen a storage, and returns what it says of it.
 func observe(t *testing.T, c storage.Catalog, id string) (storage.Seen, error) {
 	a := storage.NewAgent(storage.Options{Catalog: c, Log: slog.New(slog.DiscardHandler)})
-	wanted, e1 := a.Desired(view.Dir(c.Tree), "")
+	wanted, e1 := a.Desired(view.Of(c.Tree), "")
 	e2 := a.Apply(t.Context(), "", storage.Action{Activate: true, Config: wanted.Configs[id]})
 	seen, e3 := a.Observe(t.Context(), "", wanted)
 	return seen[id], errors.Join(e1, e2, e3)
@@ -49,7 +49,7 @@ func TestASharedDirectoryGetsItsMarkerOnlyOnAShare(t *testing.T) {
 	expect := func(what string, isListed, isWritable bool) {
 		t.Helper()
 		seen, e1 := observe(t, c, "nas")
-		listed, e2 := unsafedefault.Find(view.Dir(c.Tree), func(d *unsafedefault.Default) bool { return d.Kind == inherited.UnmarkedDirectory })
+		listed, e2 := unsafedefault.Find(view.Of(c.Tree), func(d *unsafedefault.Default) bool { return d.Kind == inherited.UnmarkedDirectory })
 		if err := errors.Join(e1, e2, seen.Err); err != nil || (len(listed) > 0) != isListed {
 			t.Errorf("%s: got %v and the problems %v, want an active storage that is listed: %t", what, err, listed, isListed)
 		}

@@ -89,7 +89,7 @@ const (
 
 // isStopping reports whether another guest has been told to stop.
 func (c Catalog) isStopping(g opener) bool {
-	state, _ := view.Dir(c.Tree).Power(g.VMID) // if it is unreadable, nothing is waited for
+	state, _ := view.Of(c.Tree).Power(g.VMID) // if it is unreadable, nothing is waited for
 	return state == "stopped" && !g.shares && g.VMID != c.Guest
 }
 
@@ -99,7 +99,7 @@ func (c Catalog) hasLeft(g opener) bool {
 	if g.VMID != c.Guest {
 		return false
 	}
-	record, err := holders.Read(view.Dir(c.Tree), g.VMID)
+	record, err := holders.Read(view.Of(c.Tree), g.VMID)
 	return err == nil && record.Node != g.Node
 }
 

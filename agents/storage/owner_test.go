@@ -14,6 +14,7 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/guestlist"
 	"etcpve/plugins"
 )
@@ -22,14 +23,14 @@ import (
 // and "own" is a directory on each node. $D in the files stands for the former.
 func newCluster(t *testing.T, files map[string]string) storage.Catalog {
 	t.Helper()
-	tree, data := t.TempDir(), t.TempDir()
+	tree, data := pvefs.At(t.TempDir()), t.TempDir()
 	write := func(path, text string) {
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(strings.ReplaceAll(text, "$D", data)), 0o644)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	write(tree+"/.members", `{"nodename":"n1"}`)
-	write(tree+"/storage.cfg", "dir: one\n\tpath $D\n\tshared 1\n\ndir: two\n\tpath $D/link\n\tshared 1\n\ndir: own\n\tpath $D/own\n")
+	write(tree.Path(".members"), `{"nodename":"n1"}`)
+	write(tree.Path("storage.cfg"), "dir: one\n\tpath $D\n\tshared 1\n\ndir: two\n\tpath $D/link\n\tshared 1\n\ndir: own\n\tpath $D/own\n")
 	for _, file := range []string{"images/100/vm-100-disk-0.raw", "images/100/subvol-100-disk-1.subvol/etc/x", "own/images/100/vm-100-disk-0.raw", "plain.img", "images/101/x"} {
 		write(filepath.Join(data, file), "x")
 	}
@@ -37,7 +38,7 @@ func newCluster(t *testing.T, files map[string]string) storage.Catalog {
 		t.Fatal(err)
 	}
 	for path, text := range files {
-		write(filepath.Join(tree, path), text)
+		write(tree.Path(path), text)
 	}
 	if files[".vmlist"] == "" {
 		guestlist.Write(t, tree)
@@ -126,7 +127,7 @@ func TestResizeWaitsForTheSourceOfAMigration(t *testing.T) {
 		}).For(100)
 		synctest.Test(t, func(t *testing.T) {
 			if sourceEnds {
-				time.AfterFunc(time.Second, func() { _ = os.Remove(filepath.Join(c.Tree, status)) }) // else the check fails
+				time.AfterFunc(time.Second, func() { _ = os.Remove(c.Tree.Path(status)) }) // else the check fails
 			}
 			if err := c.CheckOwner(t.Context(), disk, storage.Grow); errors.Is(err, storage.ErrNotOwner) == sourceEnds {
 				t.Errorf("%s: got %v, want a refusal: %t", name, err, !sourceEnds)
@@ -176,9 +177,9 @@ func TestAStartingGuestHasItsVolumes(t *testing.T) {
 				defer time.AfterFunc(startTakes, func() { // a failure shows as a longer wait
 					switch c.outcome {
 					case "runs":
-						_ = os.Rename(filepath.Join(catalog.Tree, "next-status"), filepath.Join(catalog.Tree, status))
+						_ = os.Rename(catalog.Tree.Path("next-status"), catalog.Tree.Path(status))
 					case "fails":
-						_ = os.Remove(filepath.Join(catalog.Tree, record))
+						_ = os.Remove(catalog.Tree.Path(record))
 					}
 				}).Stop()
 				began := time.Now()
@@ -205,7 +206,7 @@ func TestOnlyChangedConfigurationsAreReadAgain(t *testing.T) {
 		{path, "scsi0: " + disk, true}, {path, "memory: 32", true}, {".vmlist", list(2), false},
 		{path, "scsi0: " + disk, false}, {".version", `{"starttime": 2}`, true},
 	} {
-		if err := os.WriteFile(filepath.Join(c.Tree, step.file), []byte(step.text), 0o644); err != nil {
+		if err := os.WriteFile(c.Tree.Path(step.file), []byte(step.text), 0o644); err != nil {
 			t.Fatal(err)
 		}
 		if err := c.CheckOwner(t.Context(), disk, storage.Delete); (err != nil) != step.inUse {
@@ -235,7 +236,7 @@ func TestTheHolderRecordKeepsAVolume(t *testing.T) {
 		})
 		synctest.Test(t, func(t *testing.T) {
 			if c.letsGo { // a failure shows as a refusal
-				time.AfterFunc(time.Second, func() { _ = os.Rename(catalog.Tree+"/next-record", catalog.Tree+"/.holders/101") })
+				time.AfterFunc(time.Second, func() { _ = os.Rename(catalog.Tree.Path("next-record"), catalog.Tree.Path(".holders/101")) })
 			}
 			if err := catalog.CheckOwner(t.Context(), disk, storage.Delete); errors.Is(err, storage.ErrNotOwner) == c.letsGo {
 				t.Errorf("%s: got %v, want a refusal: %t", name, err, !c.letsGo)
@@ -256,7 +257,7 @@ func TestUsersFollowEdits(t *testing.T) {
 	}
 	path, err := c.Path(disk)
 	must(err)
-	link, other := filepath.Join(path, "../../102/vm-102-disk-0.raw"), c.Tree+"/nodes/n1/qemu-server/101.conf"
+	link, other := filepath.Join(path, "../../102/vm-102-disk-0.raw"), c.Tree.Path("nodes/n1/qemu-server/101.conf")
 	names := func(volume string) func() error {
 		return func() error { return os.WriteFile(other, []byte("scsi1: "+volume), 0o644) }
 	}

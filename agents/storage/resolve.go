@@ -11,7 +11,6 @@ import (
 
 	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/storage/hang"
-	"etcpve/cfs/layout/treefile"
 )
 
 // locationKeys are the settings that say where a storage's data is.
@@ -52,13 +51,13 @@ type resolver struct {
 
 // resolving calls f with a resolver. Questions of one process are answered one at a time.
 func (c Catalog) resolving(f func(resolver)) error {
-	text, err := treefile.ReadFile(filepath.Join(c.Tree, File))
+	text, err := c.Tree.ReadFile(File)
 	if err != nil && !os.IsNotExist(err) {
 		return err
 	}
 	resolutions.Lock()
 	defer resolutions.Unlock()
-	if of := c.Tree + "\n" + c.Node + "\n" + string(text); of != resolutions.of {
+	if of := c.Tree.Dir() + "\n" + c.Node + "\n" + string(text); of != resolutions.of {
 		all, _ := ParseConfigs(string(text))
 		resolutions.of, resolutions.configs, resolutions.index = of, map[string]*Config{}, newTargetIndex()
 		for _, s := range all {

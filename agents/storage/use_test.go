@@ -4,12 +4,12 @@ import (
 	"context"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // mapper is a type of storage whose volumes have devices.
@@ -36,14 +36,14 @@ func (m mapper) DeactivateVolume(_ context.Context, _ *storage.Config, v storage
 
 func TestTheLastWhoUsesASharedVolumeGivesItUp(t *testing.T) {
 	m := mapper{active: map[string]bool{}}
-	c := storage.Catalog{Tree: t.TempDir(), Locks: t.TempDir(), Plugins: map[string]storage.Plugin{"lvm": m}}
+	c := storage.Catalog{Tree: pvefs.At(t.TempDir()), Locks: t.TempDir(), Plugins: map[string]storage.Plugin{"lvm": m}}
 	after := func(what string, err error, want string) {
 		t.Helper()
 		if active := strings.Join(slices.Sorted(maps.Keys(m.active)), " "); err != nil || active != want {
 			t.Errorf("after %s there is %q, want %q: %v", what, active, want, err)
 		}
 	}
-	if err := os.WriteFile(filepath.Join(c.Tree, storage.File), []byte("lvm: san\n\tvgname a\n\tshared 1\n\nlvm: own\n\tvgname b\n"), 0o600); err != nil {
+	if err := os.WriteFile(c.Tree.Path(storage.File), []byte("lvm: san\n\tvgname a\n\tshared 1\n\nlvm: own\n\tvgname b\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	one, endOne := c.Use(t.Context(), nil)

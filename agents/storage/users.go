@@ -12,6 +12,7 @@ import (
 	holders "etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A claimant is a guest whose configuration names a volume.
@@ -81,7 +82,7 @@ func (m matcher) jobOfCopy(ctx context.Context, x *inventory.Index) string {
 	if m.wanted.VMID == m.Guest || x.Find(m.wanted.VMID) == nil {
 		return ""
 	}
-	copies, job := replica.MaintainedCopy(view.Dir(m.Tree), m.wanted.VMID, m.Node)
+	copies, job := replica.MaintainedCopy(view.Of(m.Tree), m.wanted.VMID, m.Node)
 	if !slices.ContainsFunc(copies, func(volume string) bool { return m.matches(ctx, m.Node, volume) }) {
 		return ""
 	}
@@ -224,7 +225,7 @@ func (c Catalog) countsAsUser(run inventory.Run, rigor rigor) bool {
 
 // findOwner returns the guest that a volume belongs to: the one that it is named after, else the one
 // that had it first, else the one with the lowest VMID. Only guests that name it count.
-func (u usage) findOwner(tree string) (claimant, error) {
+func (u usage) findOwner(tree pvefs.Tree) (claimant, error) {
 	candidates := slices.DeleteFunc(slices.Clone(u.named), func(g claimant) bool { return !g.namedAfter })
 	if len(candidates) == 0 {
 		candidates = u.named
@@ -268,7 +269,7 @@ func (m matcher) mayHaveMounted(ctx context.Context, run inventory.Run, u usage)
 
 // isHeldBy reports whether the holder record of a running guest lists the wanted volume, or cannot be read.
 func (m matcher) isHeldBy(ctx context.Context, run inventory.Run) bool {
-	r, err := holders.Read(view.Dir(m.Tree), run.VMID)
+	r, err := holders.Read(view.Of(m.Tree), run.VMID)
 	return err != nil || slices.ContainsFunc(r.Volumes, func(volume string) bool { return m.matches(ctx, r.Node, volume) })
 }
 

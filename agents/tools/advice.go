@@ -11,6 +11,7 @@ import (
 	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // The refusals whose words clients match, so that they cannot name a remedy themselves.
@@ -20,7 +21,7 @@ var (
 )
 
 // GuestAdvice returns the function that says what to do about the errors of qm or pct.
-func GuestAdvice(tree string, kind layout.Kind) func(*cli.Call, string) string {
+func GuestAdvice(tree pvefs.Tree, kind layout.Kind) func(*cli.Call, string) string {
 	return func(c *cli.Call, failure string) string {
 		if m := missingGuest.FindStringSubmatch(failure); m != nil {
 			vmid, _ := layout.ParseVMID(m[1])
@@ -30,7 +31,7 @@ func GuestAdvice(tree string, kind layout.Kind) func(*cli.Call, string) string {
 		if !isGuest {
 			return ""
 		}
-		g, found, err := view.Dir(tree).Locate(vmid)
+		g, found, err := view.Of(tree).Locate(vmid)
 		if err != nil || !found {
 			return ""
 		}
@@ -41,8 +42,8 @@ func GuestAdvice(tree string, kind layout.Kind) func(*cli.Call, string) string {
 	}
 }
 
-func whereGuestIs(tree string, kind layout.Kind, vmid uint32) string {
-	g, found, err := view.Dir(tree).Locate(vmid)
+func whereGuestIs(tree pvefs.Tree, kind layout.Kind, vmid uint32) string {
+	g, found, err := view.Of(tree).Locate(vmid)
 	switch {
 	case err != nil:
 		return ""
@@ -51,14 +52,14 @@ func whereGuestIs(tree string, kind layout.Kind, vmid uint32) string {
 	case found:
 		return fmt.Sprintf("guest %d is on node %s", vmid, g.Node)
 	}
-	if entries, _ := view.Dir(tree).List(trash.DirOf(vmid)); len(entries) > 0 { // only root can read it
+	if entries, _ := view.Of(tree).List(trash.DirOf(vmid)); len(entries) > 0 { // only root can read it
 		return fmt.Sprintf("guest %d is in the trash: 'pvesm trash restore %[1]d' brings it back", vmid)
 	}
 	return ""
 }
 
-func whoHasLock(tree string, g layout.Guest) string {
-	holder, isHeld, err := owned.Tree{View: view.Dir(tree)}.LockOwner(g.Node, g.VMID)
+func whoHasLock(tree pvefs.Tree, g layout.Guest) string {
+	holder, isHeld, err := owned.Tree{View: view.Of(tree)}.LockOwner(g.Node, g.VMID)
 	switch {
 	case err != nil:
 		return ""

@@ -14,7 +14,7 @@ import (
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/rules/refs"
 	"etcpve/cfs/format/schema"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Face is a tool as it is described.
@@ -192,7 +192,7 @@ func ask(ctx context.Context, m *method.Method, values schema.Values, lists map[
 		name := slices.Min(slices.Collect(maps.Keys(refusal.Errors)))
 		return nil, cli.Refused(name, refusal.Errors[name])
 	}
-	return method.Data(answer), draft.Explain(err)
+	return method.Data(answer), pvefs.Explain(err)
 }
 
 // outputFormat is the option that asks for another form than a text for people.

@@ -160,7 +160,7 @@ func (c *comparison) checkNode(change Change) error {
 	if !isGuest || change.From == "" && change.Old != nil {
 		return nil
 	}
-	if _, err := c.tree.Members(); errors.Is(err, fs.ErrNotExist) { // a plain directory has no members
+	if _, err := c.tree.Members(); errors.Is(err, fs.ErrNotExist) { // a copy of the tree has no members
 		return nil
 	}
 	exists, err := refs.Exists(c.tree, format.Object{Kind: format.Node, ID: g.Node})

@@ -9,6 +9,7 @@ import (
 
 	"etcpve/cfs/format/rules/attachment"
 	"etcpve/cfs/format/rules/refs"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestAnOutdatedSourceLeavesOtherGuestsAlone(t *testing.T) {
@@ -178,7 +179,7 @@ func TestASourceMeansARenamedNodeByItsOldName(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, names := range [][2]string{{"n4", "n5"}, {"n5", "n6"}} {
-		if _, err := attachment.RenameNode(t.Context(), dir, names[0], names[1]); err != nil {
+		if _, err := attachment.RenameNode(t.Context(), pvefs.At(dir), names[0], names[1]); err != nil {
 			t.Fatal(err)
 		}
 	}

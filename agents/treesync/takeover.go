@@ -20,7 +20,7 @@ func (e *TakeoverError) Error() string {
 // CheckTakeovers returns a TakeoverError for the first such change.
 func CheckTakeovers(tree *view.View, changes []Change) error {
 	m, err := tree.Members()
-	if errors.Is(err, fs.ErrNotExist) { // a plain directory has no members
+	if errors.Is(err, fs.ErrNotExist) { // a copy of the tree has no members
 		return nil
 	}
 	for _, c := range changes {

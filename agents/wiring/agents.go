@@ -47,14 +47,15 @@ import (
 	"etcpve/agents/storage"
 	storagemethods "etcpve/agents/storage/methods"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/plugins"
 )
 
 // An env is where agents and tools work.
 type env struct {
-	Tree string // the cluster file system
-	Node string // the local node
-	Run  string // for what lasts until the node is booted; "" for the usual places
+	Tree pvefs.Tree // the cluster file system
+	Node string     // the local node
+	Run  string     // for what lasts until the node is booted; "" for the usual places
 
 	sealed bool // its guests reach nothing
 	dryRun bool
@@ -65,6 +66,8 @@ type env struct {
 	speed  int    // of HA's clocks
 	umask  int    // of whoever has started the program
 
+	lifetime context.Context // of the agent that is being made; nil elsewhere
+
 	program      string // this executable, if it can start its own processes; "" inside a test
 	isSupervised bool   // it was started as one process of several
 	taskMemory   int    // MiB that a long task may use; 0 for the default
@@ -72,10 +75,7 @@ type env struct {
 
 // placeOf takes the place from the environment.
 func placeOf(getenv func(string) string) env {
-	p := env{Tree: getenv("PVE_DIR"), Node: getenv("PVE_NODE"), Run: getenv("PVE_RUN"), guests: "keep"}
-	if p.Tree == "" {
-		p.Tree = "/etc/pve"
-	}
+	p := env{Tree: pvefs.At(cmp.Or(getenv("PVE_DIR"), "/etc/pve")), Node: getenv("PVE_NODE"), Run: getenv("PVE_RUN"), guests: "keep"}
 	p.speed, _ = strconv.Atoi(getenv(layout.TestSpeed)) // 0 without it, as always outside of tests
 	if p.Node == "" {
 		name, _ := os.Hostname() // without one, the agents say that the node is missing
@@ -315,7 +315,7 @@ func (p env) newREST(log *slog.Logger) *rest.Agent {
 func newFlags(p *env) *flag.FlagSet {
 	flags := flag.NewFlagSet("pveagent", flag.ContinueOnError)
 	flags.Usage = func() { fmt.Fprint(os.Stderr, usage()) }
-	flags.StringVar(&p.Tree, "pve", p.Tree, "mount point of the cluster file system, or any directory with the same layout")
+	flags.TextVar(&p.Tree, "pve", p.Tree, "mount point of the cluster file system")
 	flags.StringVar(&p.Node, "node", p.Node, "name of the local node")
 	flags.StringVar(&p.Run, "run", p.Run, "directory for sockets, pid files and runtime records")
 	flags.BoolVar(&p.dryRun, "dry-run", p.dryRun, "print the planned actions and exit (dry run)")

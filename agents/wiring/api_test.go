@@ -6,12 +6,12 @@ import (
 	"log/slog"
 	"net/url"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"etcpve/agents/kit/task"
 	"etcpve/agents/rest/resttest"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/await"
 	"etcpve/fixtures/system"
 )
@@ -53,7 +53,7 @@ func (a *api) do(verb, path, form string) {
 // plans asks what a change would do to the running VM, which the agent that has it answers.
 func (a *api) plans() {
 	a.Helper()
-	text, err := os.ReadFile(filepath.Join(a.tree, example))
+	text, err := os.ReadFile(a.tree.Path(example))
 	a.must(err)
 	form := url.Values{"path": {example}, "text": {string(text) + "scsi5: none,media=cdrom\nballoon: 200\ncores: 2\n"}}
 	await.Contains(a, "the plan", func() string { // which is unknown while QEMU is slow to answer
@@ -70,7 +70,7 @@ func TestLifeOfAVMThroughTheAPI(t *testing.T) {
 	system.Test(t)
 	n := newNode(t)
 	n.mounted()
-	tree := resttest.In(t, n.tree)
+	tree := resttest.In(t, n.tree.Dir())
 	n.write("storage.cfg", fmt.Sprintf("dir: local\n\tpath %s/images\n\tcontent images\n", n.dir))
 	n.begin()
 	ticket, err := tree.Who.Ticket("root@pam")
@@ -148,7 +148,7 @@ func TestLifeOfAVMThroughTheAPI(t *testing.T) {
 
 // TestMethodsOfTheAPIFitTogether: two that answer the same request would end the agent.
 func TestMethodsOfTheAPIFitTogether(t *testing.T) {
-	p := env{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
+	p := env{Tree: pvefs.At(t.TempDir()), Node: "n1", Run: t.TempDir()}
 	if p.newREST(slog.New(slog.DiscardHandler)).Handler() == nil {
 		t.Error("no handler")
 	}

@@ -3,7 +3,6 @@ package wiring
 import (
 	"log/slog"
 	"path/filepath"
-	"time"
 
 	"etcpve/agents/access"
 	"etcpve/agents/guest/conf"
@@ -52,11 +51,7 @@ func (p env) containerLogs() string {
 }
 
 func (c containers) node() ctnode.Node {
-	at := ctnode.Node{Files: conf.Files{Tree: c.Tree, Node: c.Node, Kind: layout.LXC, Locks: c.guestLocks(), Admission: c.admission(), Leaves: c.leaves}, RunDir: c.containerRun(), Output: c.containerLogs(), Catalog: c.catalog().Devices()}
-	if c.speed > 1 {
-		at.Patience = time.Minute / time.Duration(c.speed)
-	}
-	return at
+	return ctnode.Node{Files: conf.Files{Tree: c.Tree, Node: c.Node, Kind: layout.LXC, Locks: c.guestLocks(), Admission: c.admission(), Leaves: c.leaves}, RunDir: c.containerRun(), Output: c.containerLogs(), Catalog: c.catalog().Devices()}
 }
 
 func (c containers) Driver() job.Driver { return c.node() }

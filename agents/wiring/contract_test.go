@@ -25,6 +25,7 @@ import (
 	"etcpve/agents/qemu/live/record"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/programs"
 )
 
@@ -103,12 +104,12 @@ func TestEveryAgentKeepsTheContract(t *testing.T) {
 	run, err := os.MkdirTemp("", "pa") // short enough for QEMU's sockets
 	n := &node{T: t, dir: t.TempDir(), run: run}
 	n.must(err)
-	n.tree = filepath.Join(n.dir, "pve")
+	n.tree = pvefs.At(filepath.Join(n.dir, "pve"))
 	t.Cleanup(n.end)
 	programs.Install(t, n.dir, "pveagent")
 	n.mounted()
 	for _, dir := range []string{"ceph", filepath.Dir(oldEntry)} {
-		n.must(os.MkdirAll(filepath.Join(n.tree, dir), 0o755))
+		n.must(os.MkdirAll(n.tree.Path(dir), 0o755))
 	}
 	for path, text := range map[string]string{
 		"storage.cfg": n.localStorage(), "nodes/n1/qemu-server/110.conf": "memory: 32\n", "nodes/n1/qemu-server/111.conf": "memory: 32\n",
@@ -136,7 +137,7 @@ func TestEveryAgentKeepsTheContract(t *testing.T) {
 	}
 	for name, e := range edits {
 		n.await(name+" has done its edit", func() bool {
-			text, _ := os.ReadFile(filepath.Join(n.tree, e.effect[0]))
+			text, _ := os.ReadFile(n.tree.Path(e.effect[0]))
 			return strings.Contains(string(text), e.effect[1])
 		})
 	}
@@ -158,7 +159,7 @@ func TestEveryAgentKeepsTheContract(t *testing.T) {
 
 // beginPlanningAgents starts them in a network namespace of their own, and returns their log.
 func (n *node) beginPlanningAgents() *output {
-	n.agents = exec.Command(n.dir+"/pveagent", "--pve", n.tree, "--node", "n1", "--run", n.run, "--no-kvm", "--watchdog", n.dir+"/none", strings.Join(planningAgents(), ","))
+	n.agents = exec.Command(n.dir+"/pveagent", "--pve", n.tree.Dir(), "--node", "n1", "--run", n.run, "--no-kvm", "--watchdog", n.dir+"/none", strings.Join(planningAgents(), ","))
 	log := &output{}
 	n.agents.Stderr, n.agents.Env = log, append(os.Environ(), layout.TestSpeed+"=2")
 	n.agents.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
@@ -200,7 +201,7 @@ func (n *node) planAndSave(name string, e edit, log *output) (keys []string) {
 	}
 	before := len(log.String())
 	for _, path := range slices.Sorted(maps.Keys(e.files)) {
-		if full := filepath.Join(n.tree, path); e.files[path] == nil {
+		if full := n.tree.Path(path); e.files[path] == nil {
 			n.must(os.Remove(full))
 		} else {
 			n.write(path, string(e.files[path]))
@@ -293,7 +294,7 @@ func (n *node) fileStates() map[string]string {
 // an empty tree. If Desired reads nothing else, both get the same results.
 func (n *node) checkDesired(name string, keys []string, files map[string][]byte) {
 	n.Helper()
-	here, elsewhere := n.makeAgent(n.env(), name), n.makeAgent(env{Tree: n.TempDir(), Node: "n1", Run: n.TempDir()}, name)
+	here, elsewhere := n.makeAgent(n.env(), name), n.makeAgent(env{Tree: pvefs.At(n.TempDir()), Node: "n1", Run: n.TempDir()}, name)
 	if _, isLoop := plannerOf(here).(*reconcile.Loop); !isLoop {
 		return
 	}
@@ -301,7 +302,7 @@ func (n *node) checkDesired(name string, keys []string, files map[string][]byte)
 		results := reflect.ValueOf(a).MethodByName("Desired").Call([]reflect.Value{reflect.ValueOf(v), reflect.ValueOf(key)})
 		return [2]any{results[0].Interface(), fmt.Sprint(results[1])}
 	}
-	full, empty := view.Dir(n.tree), view.Dir(n.TempDir())
+	full, empty := view.Of(n.tree), view.Of(pvefs.At(n.TempDir()))
 	for _, key := range keys {
 		var seen []any
 		for _, v := range []*view.View{full, full.With(files), empty} {

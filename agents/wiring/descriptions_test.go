@@ -12,6 +12,7 @@ import (
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // undescribed returns the keys, and the options of their property strings, that have no description.
@@ -44,7 +45,7 @@ func TestEveryKeyAndParameterHasADescription(t *testing.T) {
 			tables[f.Pattern] = keysOfFile(f.Pattern)
 		}
 	}
-	p := env{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
+	p := env{Tree: pvefs.At(t.TempDir()), Node: "n1", Run: t.TempDir()}
 	for _, m := range p.methods(access.NewAuthenticator(p.Tree), slog.New(slog.DiscardHandler)) {
 		tables[m.At] = m.Keys
 	}

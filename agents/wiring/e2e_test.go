@@ -19,6 +19,7 @@ import (
 	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/await"
 	mountedtree "etcpve/fixtures/mounted"
 	"etcpve/fixtures/programs"
@@ -29,10 +30,12 @@ import (
 // tree, and a guest made from Debian's kernel. Its VMs run under TCG.
 type node struct {
 	*testing.T
-	dir, tree, run, guest string // run is short, because it is part of socket addresses
-	agents                *exec.Cmd
-	kinds                 string // of guests whose agents run; default qemu
-	pmxcfs                *mountedtree.Daemon
+	dir        string
+	tree       pvefs.Tree
+	run, guest string // run is short, because it is part of socket addresses
+	agents     *exec.Cmd
+	kinds      string // of guests whose agents run; default qemu
+	pmxcfs     *mountedtree.Daemon
 }
 
 // newNode prepares a node whose tree is not mounted yet.
@@ -52,7 +55,7 @@ func newNode(t *testing.T) *node {
 		t.Fatal(err)
 	}
 	n := &node{T: t, dir: t.TempDir(), run: run}
-	n.tree, n.guest = filepath.Join(n.dir, "pve"), filepath.Join(n.dir, "guest")
+	n.tree, n.guest = pvefs.At(filepath.Join(n.dir, "pve")), filepath.Join(n.dir, "guest")
 	t.Cleanup(n.end)
 	n.must(exec.Command("../../contrib/guest/make-initrd", n.guest).Run())
 	programs.Install(t, n.dir, "pveagent")
@@ -62,9 +65,9 @@ func newNode(t *testing.T) *node {
 // mounted mounts the real file system.
 func (n *node) mounted() {
 	n.Helper()
-	n.pmxcfs = mountedtree.Start(n, n.tree, "n1")
+	n.pmxcfs = mountedtree.Start(n, n.tree.Dir(), "n1")
 	for _, dir := range layout.Skeleton("n1") {
-		n.must(os.MkdirAll(filepath.Join(n.tree, dir), 0o755))
+		n.must(os.MkdirAll(n.tree.Path(dir), 0o755))
 	}
 }
 
@@ -109,7 +112,7 @@ func (n *node) begin(flags ...string) {
 	if n.kinds == "" {
 		n.kinds = "qemu"
 	}
-	args := append([]string{"--pve", n.tree, "--node", "n1", "--run", n.run, "--no-kvm", n.kinds + ",task"}, flags...)
+	args := append([]string{"--pve", n.tree.Dir(), "--node", "n1", "--run", n.run, "--no-kvm", n.kinds + ",task"}, flags...)
 	n.agents = exec.Command(n.dir+"/pveagent", args...)
 	said := &output{}
 	n.agents.Stderr = said
@@ -171,13 +174,13 @@ func (n *node) example() string {
 
 func (n *node) write(path, text string) {
 	n.Helper()
-	n.must(os.WriteFile(filepath.Join(n.tree, path), []byte(text), 0o640))
+	n.must(os.WriteFile(n.tree.Path(path), []byte(text), 0o640))
 }
 
 const example = "nodes/n1/qemu-server/100.conf"
 
 func (n *node) statusText() string {
-	text, _ := os.ReadFile(filepath.Join(n.tree, ".status", example)) // "" while there is none
+	text, _ := os.ReadFile(n.tree.Path(".status", example)) // "" while there is none
 	return string(text)
 }
 
@@ -221,7 +224,7 @@ func (n *node) serial() *output {
 // qm runs the tool and returns what it printed.
 func (n *node) qm(args ...string) string {
 	n.Helper()
-	cmd := exec.Command(n.dir+"/pveagent", append([]string{"--pve", n.tree, "--node", "n1", "--run", n.run, "qm"}, args...)...)
+	cmd := exec.Command(n.dir+"/pveagent", append([]string{"--pve", n.tree.Dir(), "--node", "n1", "--run", n.run, "qm"}, args...)...)
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		n.Fatalf("qm %s: %v\n%s", strings.Join(args, " "), err, out)
@@ -349,7 +352,7 @@ func TestGuestsStopWithTheAgentsIfAsked(t *testing.T) {
 	if host.Proc.Alive(p) {
 		t.Error("the guest still runs")
 	}
-	text, err := os.ReadFile(filepath.Join(n.tree, "power/100"))
+	text, err := os.ReadFile(n.tree.Path("power/100"))
 	if string(text) != "stopped\n" || err != nil {
 		t.Errorf("power/100 says %q, %v", text, err)
 	}
@@ -361,7 +364,7 @@ func TestDryRunChangesNothing(t *testing.T) {
 	n.mounted()
 	n.write(example, n.example())
 	n.write("power/100", "running\n")
-	out, err := exec.Command(n.dir+"/pveagent", "qemu", "--pve", n.tree, "--node", "n1", "--run", n.run, "--dry-run").Output()
+	out, err := exec.Command(n.dir+"/pveagent", "qemu", "--pve", n.tree.Dir(), "--node", "n1", "--run", n.run, "--dry-run").Output()
 	if string(out) != "qemu 100: start\n" || err != nil {
 		t.Errorf("%q, %v", out, err)
 	}

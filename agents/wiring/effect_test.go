@@ -26,6 +26,7 @@ import (
 	"etcpve/cfs/format/noeffect"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // readersOfFiles are the directories whose code may act on the keys of a file.
@@ -299,7 +300,7 @@ func TestEveryOptionHasAnEffectOrAWarning(t *testing.T) {
 	for _, name := range slices.Sorted(maps.Keys(readersOfFiles)) {
 		check(name, readersOfFiles[name], keysOfFile(name))
 	}
-	p := env{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
+	p := env{Tree: pvefs.At(t.TempDir()), Node: "n1", Run: t.TempDir()}
 	for _, m := range p.methods(access.NewAuthenticator(p.Tree), slog.New(slog.DiscardHandler)) {
 		check(m.At, index.readersOfMethod(&m), m.Keys.Without(method.Names(m.Path())...))
 	}
@@ -338,7 +339,7 @@ func TestToolsAndTheAPIWarnOfAParameterWithoutEffect(t *testing.T) {
 	const want = "autostart: has no effect: put the VM under HA to have it restarted after a crash"
 	tree := resttest.NewTree(t)
 	tree.Put(example, "memory: 64\n")
-	p := env{Tree: tree.Dir, Node: "n1", Run: t.TempDir()}
+	p := env{Tree: tree.Mount, Node: "n1", Run: t.TempDir()}
 	var out, warnings strings.Builder
 	if code := tools["qm"](p).Run(t.Context(), strings.Fields("set 100 --autostart yes --memory 32"), nil, &out, &warnings); code != 0 || warnings.String() != "warning: "+want+"\n" {
 		t.Errorf("qm set ends with %d and warns %q, want %q", code, warnings.String(), want)

@@ -16,6 +16,7 @@ import (
 
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/rest/resttest"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A desk is where people work on the files of a real file system, through the API.
@@ -35,9 +36,9 @@ func newDesk(t *testing.T) *desk {
 		t.Skip(err)
 	}
 	dir := t.TempDir()
-	n := &node{T: t, dir: dir, tree: filepath.Join(dir, "pve"), run: filepath.Join(dir, "run")}
+	n := &node{T: t, dir: dir, tree: pvefs.At(filepath.Join(dir, "pve")), run: filepath.Join(dir, "run")}
 	n.mounted()
-	people := resttest.In(t, n.tree)
+	people := resttest.In(t, n.tree.Dir())
 	p := env{Tree: n.tree, Node: "n1", Run: n.run, noKVM: true}
 	return &desk{n, people.Serve(p.newREST(slog.New(slog.DiscardHandler)).Methods), people}
 }
@@ -124,7 +125,7 @@ func TestFilesAreReadSavedAndUndone(t *testing.T) {
 		t.Errorf("%+v", then)
 	}
 	d.get(nil, resttest.Ann, "POST undo", "path", example, "version", first, "digest", saved.Digest)
-	if text, err := os.ReadFile(filepath.Join(d.tree, example)); string(text) != "memory: 256\ncores: 1\n" {
+	if text, err := os.ReadFile(d.tree.Path(example)); string(text) != "memory: 256\ncores: 1\n" {
 		t.Errorf("after undo: %q, %v", text, err)
 	}
 }
@@ -187,7 +188,7 @@ func TestFilesHaveTheRightsOfWhatTheyAreAbout(t *testing.T) {
 		}
 		var answer struct{ Data sheet }
 		d.must(json.Unmarshal([]byte(body), &answer))
-		old, _ := os.ReadFile(filepath.Join(d.tree, c.path)) // may not be there
+		old, _ := os.ReadFile(d.tree.Path(c.path)) // may not be there
 		status, body = d.use(c.who, "POST file", "path", c.path, "digest", answer.Data.Digest, "text", string(old)+c.add)
 		if status != c.save {
 			t.Errorf("save %s with %q as %q: %d %s", c.path, c.add, c.who, status, body)
@@ -200,7 +201,7 @@ func TestRefusedSavesAreShownToWhoMayReadTheFile(t *testing.T) {
 	d := newDesk(t)
 	d.write(example, "memory: 256\n")
 	for name, text := range map[string]string{example: "memory: 256\ncores: many\n", "storage.cfg": "dir: local\n\tcontent iso\n", "jobs.cfg": "vzdump: one\n\tschedule sometimes\n\tall 1\n"} {
-		if err := os.WriteFile(filepath.Join(d.tree, name), []byte(text), 0o600); err == nil {
+		if err := os.WriteFile(d.tree.Path(name), []byte(text), 0o600); err == nil {
 			t.Errorf("%s was saved: %s", name, text)
 		}
 	}
@@ -279,7 +280,7 @@ func TestPlanOfASaveThatIsNotMade(t *testing.T) {
 			t.Errorf("%s: got %v as unknown, want %v", c.path, unknown, want)
 		}
 	}
-	if text, err := os.ReadFile(filepath.Join(d.tree, "storage.cfg")); string(text) != storages {
+	if text, err := os.ReadFile(d.tree.Path("storage.cfg")); string(text) != storages {
 		t.Errorf("a plan has changed the file: %q, %v", text, err)
 	}
 }

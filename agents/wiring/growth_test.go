@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net/url"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -17,6 +16,7 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/agents/rest/resttest"
 	"etcpve/cfs/format/upid"
+	"etcpve/cfs/layout/pvefs"
 	mountedtree "etcpve/fixtures/mounted"
 )
 
@@ -57,9 +57,9 @@ func BenchmarkGrowth(b *testing.B) {
 
 func newRig(b *testing.B) *rig {
 	dir := b.TempDir()
-	r := &rig{Tree: &resttest.Tree{TB: b}, env: env{Tree: dir + "/pve", Node: "n1", Run: dir + "/run", noKVM: true}}
-	fs := mountedtree.Start(b, r.env.Tree, "n1")
-	r.Tree, r.pmxcfs = resttest.In(b, r.env.Tree), fs.PID
+	r := &rig{Tree: &resttest.Tree{TB: b}, env: env{Tree: pvefs.At(dir + "/pve"), Node: "n1", Run: dir + "/run", noKVM: true}}
+	fs := mountedtree.Start(b, r.env.Tree.Dir(), "n1")
+	r.Tree, r.pmxcfs = resttest.In(b, r.env.Tree.Dir()), fs.PID
 	r.server = r.Serve(r.env.newREST(slog.New(slog.DiscardHandler)).Methods)
 	r.Put(example, "memory: 256\n")
 	return r
@@ -68,7 +68,7 @@ func newRig(b *testing.B) *rig {
 // awaitMode waits for a file that has the given permission bits for others.
 func (r *rig) awaitMode(name string, others os.FileMode) {
 	for end := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
-		if info, err := os.Stat(filepath.Join(r.env.Tree, name)); err == nil && info.Mode()&0o007 == others {
+		if info, err := os.Stat(r.env.Tree.Path(name)); err == nil && info.Mode()&0o007 == others {
 			return
 		}
 		if time.Now().After(end) {
@@ -140,7 +140,7 @@ func (r *rig) runTasks(n int) time.Duration {
 			body := r.change("POST", "/nodes/n1/qemu/100/config", url.Values{"memory": {fmt.Sprint(300 + i)}})
 			id, err := upid.Parse(strings.Split(body, `"`)[3])
 			r.Must(err)
-			if status, err := task.Await(r.Context(), r.Dir, id); status != "OK" {
+			if status, err := task.Await(r.Context(), r.Mount, id); status != "OK" {
 				r.Fatal(status, err)
 			}
 		}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"os"
 	"slices"
 	"time"
 
@@ -49,7 +48,7 @@ func (h health) changed() {
 // publish keeps the document current until ctx ends. The proxy cannot write one.
 func (h health) publish(ctx context.Context, all []*supervised) {
 	for h.process != proxyProcess && ctx.Err() == nil {
-		if _, err := os.Stat(h.Tree + "/.version"); err == nil { // only pmxcfs notices the end of the process
+		if _, err := h.Tree.Stat(".version"); err == nil { // only pmxcfs notices the end of the process
 			if err := (reconcile.Publisher{Tree: h.Tree, Node: h.Node}).Publish(h.report(all), nil); err != nil {
 				h.log.Debug("health not published", "err", err)
 			}

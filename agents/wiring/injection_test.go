@@ -154,7 +154,7 @@ func (s *sandbox) read() map[string]string {
 
 // inspect returns what is wrong with the files after a request, and puts them back.
 func (s *sandbox) inspect() (wrong []string) {
-	dir := filepath.Join(s.Dir, task.Dir("n1"))
+	dir := s.Mount.Path(task.Dir("n1"))
 	entries, err := os.ReadDir(dir)
 	s.Must(err)
 	for _, e := range entries {
@@ -175,7 +175,7 @@ func (s *sandbox) inspect() (wrong []string) {
 		if before, had := s.files[path]; had && before == text {
 			continue
 		}
-		name, _ := filepath.Rel(s.Dir, path)
+		name, _ := filepath.Rel(s.Mount.Dir(), path)
 		_, unknown := format.Check(name, []byte(text))
 		switch {
 		case filepath.Base(path) == "injected":
@@ -198,7 +198,7 @@ func (s *sandbox) inspect() (wrong []string) {
 // ended waits for the end of a task. A request that was withdrawn has no status.
 func (s *sandbox) ended(name string) task.File {
 	for deadline := time.Now().Add(patience); ; time.Sleep(2 * time.Millisecond) {
-		f, err := task.Named(s.Dir, "n1", name)
+		f, err := task.Named(s.Mount, "n1", name)
 		if err != nil || f.Status != "" {
 			return f
 		}
@@ -225,7 +225,7 @@ func TestNoValueAddsAKeyASectionOrAFile(t *testing.T) {
 	run, err := os.MkdirTemp("", "pa")
 	s.Must(err)
 	t.Cleanup(func() { s.Must(os.RemoveAll(run)) })
-	p := env{Tree: s.Dir, Node: "n1", Run: run, noKVM: true}
+	p := env{Tree: s.Mount, Node: "n1", Run: run, noKVM: true}
 	runTasks(t, p)
 	all, sent := p.methods(s.Who, slog.New(slog.DiscardHandler)), 0
 	for i := range all {
@@ -337,7 +337,7 @@ func (s *sandbox) injectIntoTask(t *testing.T, r task.Request) {
 			hostile.Params[name] = sampleOf(name, keys[name])
 		}
 		hostile.Params[name] += injections[0]
-		refusal := task.Ask(t.Context(), s.Dir, "n1", hostile)
+		refusal := task.Ask(t.Context(), s.Mount, "n1", hostile)
 		for _, wrong := range s.inspect() {
 			t.Errorf("task %s with %s=%q (%v): %s", r.Type, name, hostile.Params[name], refusal, wrong)
 		}

@@ -64,11 +64,7 @@ type vms struct {
 var _ kinds.Kind = vms{}
 
 func (v vms) node() vmnode.Node {
-	at := vmnode.Node{Files: conf.Files{Tree: v.Tree, Node: v.Node, Kind: layout.QEMU, Locks: v.guestLocks(), Admission: v.admission(), Leaves: v.leaves}, RunDir: v.guestRun(), Catalog: v.catalog(), Bitmaps: v.bitmaps(), Log: v.log}
-	if v.speed > 1 {
-		at.Patience = time.Minute / time.Duration(v.speed)
-	}
-	return at
+	return vmnode.Node{Files: conf.Files{Tree: v.Tree, Node: v.Node, Kind: layout.QEMU, Locks: v.guestLocks(), Admission: v.admission(), Leaves: v.leaves}, RunDir: v.guestRun(), Catalog: v.catalog(), Bitmaps: v.bitmaps(), Log: v.log}
 }
 
 func (v vms) Driver() job.Driver { return v.node() }

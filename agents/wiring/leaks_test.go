@@ -94,7 +94,7 @@ func (d *desk) replay(who, until string) string {
 func (d *desk) grep(dir, text string) {
 	d.Helper()
 	d.must(filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
-		if err != nil || !e.Type().IsRegular() || strings.HasPrefix(path, d.tree+"/priv/") {
+		if err != nil || !e.Type().IsRegular() || strings.HasPrefix(path, d.tree.Dir()+"/priv/") {
 			return nil
 		}
 		if content, _ := os.ReadFile(path); strings.Contains(string(content), text) {
@@ -130,7 +130,7 @@ func TestSecretsStayOutOfFilesHistoryAndLogs(t *testing.T) {
 	d.write("nodes/n1/tasks/by-hand-3", "type: qmcreate\nid: 102\ncipassword: "+secret+"\n")
 	d.write("nodes/n1/qemu-server/103.conf", "memory: 256\n")
 	d.write("nodes/n1/tasks/by-hand-4.tmp.1", "type: qmconfig\nid: 103\ncipassword: "+secret+"\n")
-	d.must(os.Rename(d.tree+"/nodes/n1/tasks/by-hand-4.tmp.1", d.tree+"/nodes/n1/tasks/by-hand-4"))
+	d.must(os.Rename(d.tree.Path("nodes/n1/tasks/by-hand-4.tmp.1"), d.tree.Path("nodes/n1/tasks/by-hand-4")))
 	d.awaitTasks(8)
 	for path, text := range map[string]string{
 		example:                    "cipassword " + secret + "\n",
@@ -139,7 +139,7 @@ func TestSecretsStayOutOfFilesHistoryAndLogs(t *testing.T) {
 		"nodes/n1/tasks/by-hand-5": "type: unknown\npassword: " + secret + "\n",
 		"nodes/n1/tasks/by-hand-6": "type: download\nurl: ftp://joe:" + secret + "@host/\n",
 	} {
-		if os.WriteFile(filepath.Join(d.tree, path), []byte(text), 0o640) == nil {
+		if os.WriteFile(d.tree.Path(path), []byte(text), 0o640) == nil {
 			t.Errorf("%s took %q", path, text)
 		}
 	}
@@ -157,7 +157,7 @@ func TestSecretsStayOutOfFilesHistoryAndLogs(t *testing.T) {
 			t.Errorf("%s.conf has no password hash:\n%s", vmid, text)
 		}
 	}
-	for _, dir := range []string{d.tree, d.tree + "/.history", d.tree + "/.status", d.tree + "/.rejected", d.tree + "/.audit", d.run, d.dir + "/config.db", d.dir + "/config.db-wal"} {
+	for _, dir := range []string{d.tree.Dir(), d.tree.Path(".history"), d.tree.Path(".status"), d.tree.Path(".rejected"), d.tree.Path(".audit"), d.run, d.dir + "/config.db", d.dir + "/config.db-wal"} {
 		d.grep(dir, secret)
 	}
 	d.write("last.cfg", "")
@@ -179,7 +179,7 @@ func TestSecretsStayOutOfFilesHistoryAndLogs(t *testing.T) {
 func TestHistoryStartsWithTheGuest(t *testing.T) {
 	d := newDesk(t)
 	const moved, rules, power = "nodes/n2/qemu-server/100.conf", "firewall/100.fw", "power/100"
-	at := func(name string) string { return filepath.Join(d.tree, name) }
+	at := func(name string) string { return d.tree.Path(name) }
 	d.must(os.MkdirAll(at(inventory.Dir), 0o700)) // as on a node with agents, where each guest has an ID
 	d.people.Put(example, "#earlier\nmemory: 256\n")
 	d.people.Put(rules, "#earlier\n")
@@ -242,9 +242,9 @@ func TestHistoryStartsWithTheGuest(t *testing.T) {
 
 func TestAGuestThatReturnsFromTheTrashGetsNoRightsOfAnEarlierOne(t *testing.T) {
 	d := newDesk(t)
-	path, people := filepath.Join(d.tree, example), d.people.Read("user.cfg")
+	path, people := d.tree.Path(example), d.people.Read("user.cfg")
 	d.people.Put("nodes/n1/lxc/100.conf", "arch: amd64\n")
-	d.must(os.Remove(filepath.Join(d.tree, "nodes/n1/lxc/100.conf")))
+	d.must(os.Remove(d.tree.Path("nodes/n1/lxc/100.conf")))
 	d.people.Put(example, "memory: 301\n")
 	d.people.Put("user.cfg", people)
 	d.must(os.Rename(path, path+".bak")) // as an editor saves

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net/http"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -147,7 +146,7 @@ func TestClusterLogIsAnAuditTrail(t *testing.T) {
 			t.Errorf("ann sees %+v", e)
 		}
 	}
-	short, err := os.ReadFile(filepath.Join(d.tree, ".clusterlog"))
+	short, err := os.ReadFile(d.tree.Path(".clusterlog"))
 	if err != nil || !json.Valid(short) || !strings.Contains(string(short), "end task") {
 		t.Errorf(".clusterlog: %v\n%s", err, short)
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"etcpve/cfs/cli"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // mounted makes the commands of a tool look first whether there is a cluster
@@ -64,13 +65,13 @@ func doesWithout(tool, words string) bool {
 
 // isThere returns an error if nothing is mounted at tree. A directory that is laid
 // out like the cluster file system counts as one.
-func isThere(tree string) error {
-	names, err := os.ReadDir(tree)
+func isThere(tree pvefs.Tree) error {
+	names, err := os.ReadDir(tree.Dir())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if len(names) == 0 {
-		return fmt.Errorf("%s: the cluster file system is not mounted: start it by 'make run', or by 'systemctl start pve-cluster'", tree)
+		return fmt.Errorf("%s: the cluster file system is not mounted: start it by 'make run', or by 'systemctl start pve-cluster'", tree.Dir())
 	}
 	return nil
 }

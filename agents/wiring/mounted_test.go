@@ -4,6 +4,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"etcpve/cfs/layout/pvefs"
 )
 
 // TestToolsSayThatNothingIsMounted runs tools where there is no cluster file
@@ -25,10 +27,10 @@ func TestToolsSayThatNothingIsMounted(t *testing.T) {
 }
 
 // called runs a tool as main does and returns what it says.
-func called(t *testing.T, tree, line string) (code int, said string) {
+func called(t *testing.T, mount, line string) (code int, said string) {
 	var out strings.Builder
 	words := strings.Fields(line)
-	p := env{Tree: tree, Node: "n1", Run: t.TempDir()}
+	p := env{Tree: pvefs.At(mount), Node: "n1", Run: t.TempDir()}
 	code = mounted(tools[words[0]](p), p).Run(t.Context(), words[1:], strings.NewReader(""), &out, &out)
 	return code, out.String()
 }

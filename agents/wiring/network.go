@@ -29,7 +29,7 @@ const (
 // machineRoot has the files of the machine that the agents network and host write. Agents with a tree
 // and a run directory of their own are a trial beside the real ones, and must not replace those files.
 func (p env) machineRoot() string {
-	if p.Run != "" && p.Tree != "/etc/pve" {
+	if p.Run != "" && p.Tree.Dir() != "/etc/pve" {
 		return p.Run
 	}
 	return "/"
@@ -46,7 +46,7 @@ func (p env) hostState() string {
 func (p env) hostNetwork(log *slog.Logger) hostnet.Node {
 	n := hostnet.Node{Tree: p.Tree, Name: p.Node, Root: p.machineRoot(), StateDir: p.hostState(), RunDir: p.ownRun(), LinksDir: p.linksDir(), Log: log}
 	if program, err := os.Executable(); err == nil {
-		n.Guard = []string{program, "--pve", p.Tree, "--node", p.Node, "--run", p.Run, networkGuardCommand}
+		n.Guard = []string{program, "--pve", p.Tree.Dir(), "--node", p.Node, "--run", p.Run, networkGuardCommand}
 	}
 	return n
 }

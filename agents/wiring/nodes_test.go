@@ -6,12 +6,13 @@ import (
 	"testing"
 
 	"etcpve/agents/access"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // TestDomainsAreWired finds a function or an interface that a domain is not given. Some are
 // called only on a bad day, such as Tell when a certificate is not renewed.
 func TestDomainsAreWired(t *testing.T) {
-	p := env{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
+	p := env{Tree: pvefs.At(t.TempDir()), Node: "n1", Run: t.TempDir()}
 	who, log := access.NewAuthenticator(p.Tree), slog.New(slog.DiscardHandler)
 	for _, options := range []any{p.authorities(who, log), p.nodeMethods(who, log), p.clusterMethods(who), p.bulk(who, log), p.consoles(who, log), p.notify()} {
 		for field, value := range reflect.ValueOf(options).Fields() {

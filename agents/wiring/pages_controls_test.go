@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"etcpve/agents/access"
+	"etcpve/cfs/layout/pvefs"
 )
 
 const controlsFile = "testdata/controls.txt"
@@ -16,7 +17,7 @@ const controlsFile = "testdata/controls.txt"
 // table with the sources of the web interface. The browser tests show that the controls work.
 func TestEveryWritingMethodHasAControl(t *testing.T) {
 	isListed := map[string]bool{}
-	p := env{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
+	p := env{Tree: pvefs.At(t.TempDir()), Node: "n1", Run: t.TempDir()}
 	for _, m := range p.methods(access.NewAuthenticator(p.Tree), slog.New(slog.DiscardHandler)) {
 		if m.Verb() != "GET" {
 			isListed[pathParameter.ReplaceAllString(m.At, "*")] = false

@@ -109,7 +109,7 @@ func (v *visitor) doesDailyJobs() {
 
 // backsUpWhatIsListed turns a job for a pool into one for all guests but some, and runs it.
 func (v *visitor) backsUpWhatIsListed() {
-	for _, file := range v.glob(v.tree + "/nodes/n1/qemu-server/20[3-9].conf") {
+	for _, file := range v.glob(v.tree.Path("nodes/n1/qemu-server/20[3-9].conf")) {
 		v.must(os.Remove(file))
 	}
 	v.write("jobs.cfg", "vzdump: nightly\n\tstorage local\n\tschedule 2099-01-01\n\tpool web\n")
@@ -191,11 +191,11 @@ func (v *visitor) passesMappingThrough() {
 func (v *visitor) restoresFromTrash() {
 	const file = "nodes/n1/qemu-server/131.conf"
 	before := v.read(file)
-	v.must(os.Remove(filepath.Join(v.tree, file)))
+	v.must(os.Remove(v.tree.Path(file)))
 	v.does("#/trash", "131 tuned: Restore", "?vm-131-disk-0", "Restore", ".")
 	v.saved(file, before)
 	v.until(`all("tbody tr").every((row) => !row.innerText.includes("131 tuned"))`)
-	v.must(os.Remove(filepath.Join(v.tree, file)))
+	v.must(os.Remove(v.tree.Path(file)))
 	v.does("131 tuned: Erase", "proof=131", "Erase", ".")
 	v.await("the end of the disk", func() bool { return len(v.glob(v.dir+"/shared/images/131/*")) == 0 })
 

@@ -14,6 +14,8 @@ import (
 	"github.com/oauth2-proxy/mockoidc"
 
 	"etcpve/agents/rest/resttest"
+	"etcpve/cfs/layout/pvefs"
+	"etcpve/fixtures/programs"
 	"etcpve/fixtures/system"
 )
 
@@ -90,10 +92,11 @@ func (v *visitor) acceptsConsentText() {
 func visitLoopback(t *testing.T) *visitor {
 	t.Helper()
 	v := newVisitor(t)
-	n := &node{T: t, dir: v.dir, tree: v.dir + "/pve", run: t.TempDir()}
+	n := &node{T: t, dir: v.dir, tree: pvefs.At(v.dir + "/pve"), run: t.TempDir()}
 	n.mounted()
+	programs.Install(t, v.dir, "pmxcfs")
 	v.must(os.Symlink("pmxcfs", v.dir+"/pvecm"))
-	v.must(exec.Command(v.dir+"/pvecm", "updatecerts", "--silent", "--mount", n.tree, "--node", "n1").Run())
+	v.must(exec.Command(v.dir+"/pvecm", "updatecerts", "--silent", "--mount", n.tree.Dir(), "--node", "n1").Run())
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	v.must(err)
 	done := make(chan error, 1)

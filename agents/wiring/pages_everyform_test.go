@@ -131,7 +131,7 @@ func (v *visitor) configuration() map[string]string {
 	for _, name := range append(notes, "/etc/network/interfaces.new") {
 		files["../.."+name] = v.read("../.." + name)
 	}
-	v.must(fs.WalkDir(os.DirFS(v.tree), ".", func(name string, e fs.DirEntry, err error) error {
+	v.must(fs.WalkDir(v.tree, ".", func(name string, e fs.DirEntry, err error) error {
 		switch isVolatile := name != "." && volatile.MatchString(name); {
 		case err != nil:
 			return err
@@ -150,7 +150,7 @@ func (v *visitor) restore(before map[string]string) {
 		if text, existed := before[name]; existed {
 			v.write(name, text)
 		} else {
-			v.must(os.Remove(filepath.Join(v.tree, name)))
+			v.must(os.Remove(v.tree.Path(name)))
 		}
 	}
 }

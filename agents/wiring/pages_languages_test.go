@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/access"
 	"etcpve/agents/alerts/problem"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout/pvefs"
 )
 
 var (
@@ -33,7 +34,7 @@ func TestLanguagesAreComplete(t *testing.T) {
 	english := catalogOf(t, "en")
 	english["help"] = map[string]string{}
 	unlabelled := map[string]bool{}
-	p := env{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
+	p := env{Tree: pvefs.At(t.TempDir()), Node: "n1", Run: t.TempDir()}
 	for _, m := range p.methods(access.NewAuthenticator(p.Tree), slog.New(slog.DiscardHandler)) {
 		if !formless.MatchString(m.At) || withForm.MatchString(m.At) {
 			collectHelp(m.Keys, english["help"])

@@ -144,7 +144,7 @@ func (v *visitor) removesSeveral() {
 	v.does("#/guests", "Select qemu/100", "Select qemu/101", "Select qemu/103")
 	v.until(`all("tbody tr").some((row) => /first\s+running/.test(row.innerText))`)
 	v.does("More", "Remove", "?are not stopped, and stay: 100 first", "proof=2", "Remove", "?2 of 2", "Close")
-	if left := strings.Join(v.glob(v.tree+"/nodes/n1/qemu-server/*.conf"), " "); left != v.tree+"/"+example+" "+v.tree+"/nodes/n1/qemu-server/102.conf" {
+	if left := strings.Join(v.glob(v.tree.Path("nodes/n1/qemu-server/*.conf")), " "); left != v.tree.Dir()+"/"+example+" "+v.tree.Dir()+"/nodes/n1/qemu-server/102.conf" {
 		v.Errorf("these guests are left: %s; want 100 and 102", left)
 	}
 }

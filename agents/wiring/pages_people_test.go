@@ -26,7 +26,7 @@ func (v *visitor) goesBack() {
 // readsGraphs points at the middle of each period, on a storage that was measured for more than a year.
 func (v *visitor) readsGraphs() {
 	const day = 24 * time.Hour
-	file := filepath.Join(v.tree, "../../run/etcpve/rrd", sample.StorageForm, "n1/aged")
+	file := v.tree.Path("../../run/etcpve/rrd", sample.StorageForm, "n1/aged")
 	v.must(os.MkdirAll(filepath.Dir(file), 0o755))
 	v.run("rrdtool", "create", file, "--start", "now-400d", "--step", "60", "DS:total:GAUGE:99999999:0:U", "DS:used:GAUGE:99999999:0:U",
 		"RRA:AVERAGE:0.5:1:1440", "RRA:AVERAGE:0.5:30:1440", "RRA:AVERAGE:0.5:360:1440", "RRA:AVERAGE:0.5:10080:570")

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/long"
 )
 
@@ -59,7 +60,7 @@ func (v *visitor) replicatesSynchronously() {
 func (v *visitor) replicatesToOtherCluster() {
 	v.lab.Do("node", "3")
 	other := *v
-	other.tree = v.lab.Path(3, "")
+	other.tree = pvefs.At(v.lab.Path(3, ""))
 	other.open(v.lab.Forward(3, 8006))
 	other.write("storage.cfg", ownStorage)
 	other.addUser("site1@pve", "/", "Administrator")

@@ -20,6 +20,7 @@ import (
 
 	"etcpve/agents/access"
 	"etcpve/agents/web"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/await"
 	"etcpve/fixtures/lab"
 	"etcpve/fixtures/programs"
@@ -29,8 +30,8 @@ import (
 // A visitor sits at a browser that shows the pages of a node.
 type visitor struct {
 	testing.TB
-	dir  string // has the executables, and the storage that all nodes share
-	tree string // the mount of the node
+	dir  string     // has the executables, and the storage that all nodes share
+	tree pvefs.Tree // the mount of the node
 	lab  *lab.Lab
 	at   context.Context // the browser's
 	url  string
@@ -66,7 +67,7 @@ func (v *visitor) visitLab(nodes int) {
 	v.must(os.Symlink("pmxcfs", v.dir+"/pvecm"))
 	v.must(os.MkdirAll(v.dir+"/shared", 0o755))
 	v.lab = lab.Up(v.TB, nodes, "AGENTS=yes", "BIN="+v.dir)
-	v.tree = v.lab.Path(1, "")
+	v.tree = pvefs.At(v.lab.Path(1, ""))
 	v.write("storage.cfg", "dir: local\n\tpath "+v.dir+"/shared\n\tcontent images,iso,rootdir,vztmpl,backup\n\tshared 1\n")
 	v.onNode(1, "pveagent pvesm init local")
 	v.addUser(visitorName, "/", "Administrator")
@@ -143,12 +144,12 @@ func (v *visitor) run(program string, args ...string) {
 
 func (v *visitor) write(name, text string) {
 	v.Helper()
-	v.must(os.WriteFile(filepath.Join(v.tree, name), []byte(text), 0o640))
+	v.must(os.WriteFile(v.tree.Path(name), []byte(text), 0o640))
 }
 
 // read returns a file of the tree, or "" while there is none.
 func (v *visitor) read(name string) string {
-	text, _ := os.ReadFile(filepath.Join(v.tree, name))
+	text, _ := os.ReadFile(v.tree.Path(name))
 	return string(text)
 }
 

@@ -136,7 +136,7 @@ func (p env) superviseProcesses(ctx context.Context, names []string, ready func(
 
 // command returns the command line of this program with the flags of this process.
 func (p env) command(args ...string) []string {
-	argv := []string{p.program, "--pve=" + p.Tree, "--node=" + p.Node}
+	argv := []string{p.program, "--pve=" + p.Tree.Dir(), "--node=" + p.Node}
 	for _, flag := range []struct {
 		isSet bool
 		text  string

@@ -6,11 +6,12 @@ import (
 
 	"etcpve/agents/access"
 	"etcpve/agents/kit/method/methodtest"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // TestGoldenMethods finds all that Proxmox VE 9.3 publishes, except for what is listed as lacking.
 func TestGoldenMethods(t *testing.T) {
-	p := env{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
+	p := env{Tree: pvefs.At(t.TempDir()), Node: "n1", Run: t.TempDir()}
 	methodtest.CheckComplete(t, p.methods(access.NewAuthenticator(p.Tree), slog.New(slog.DiscardHandler)))
 }
 
@@ -18,7 +19,7 @@ func TestGoldenMethods(t *testing.T) {
 // fields that are always there.
 func TestGoldenReturns(t *testing.T) {
 	_, published := methodtest.Published(t)
-	p := env{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
+	p := env{Tree: pvefs.At(t.TempDir()), Node: "n1", Run: t.TempDir()}
 	all := p.methods(access.NewAuthenticator(p.Tree), slog.New(slog.DiscardHandler))
 	var lines []string
 	for _, m := range all {

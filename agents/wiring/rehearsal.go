@@ -12,6 +12,7 @@ import (
 	"etcpve/cfs/format/startcheck"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // checkStarts answers 'pvecm check'; see startcheck.Command.
@@ -20,9 +21,9 @@ func checkStarts(ctx context.Context, args []string) int {
 		fmt.Fprintln(os.Stderr, "usage: pveagent", startcheck.Command, "TREE QEMU_VERSION")
 		return 2
 	}
-	storages := env{Tree: args[0]}.catalog()
+	storages := env{Tree: pvefs.At(args[0])}.catalog()
 	starts := map[layout.Kind]rehearsal.Start{layout.QEMU: qemu.NewRehearsal(storages, args[1]).Start, layout.LXC: lxc.Rehearsal(storages)}
-	verdicts, err := rehearsal.All(ctx, view.Dir(storages.Tree), starts)
+	verdicts, err := rehearsal.All(ctx, view.Of(storages.Tree), starts)
 	if err == nil {
 		err = json.NewEncoder(os.Stdout).Encode(verdicts)
 	}

@@ -15,6 +15,7 @@ import (
 
 	"etcpve/agents/files"
 	"etcpve/cfs/format/user"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // editors are the built-in roles. Whoever has one here has it on everything.
@@ -44,9 +45,9 @@ func as(uid int, do func() error) (err error) {
 // judged runs the agent by which users work on the mounted files.
 func (d *desk) judged(accounts files.Accounts) {
 	d.Helper()
-	for dir := d.tree; dir != "/tmp" && dir != "/"; dir = filepath.Dir(dir) { // the test's own are for root
-		if info, err := os.Stat(dir); err == nil && dir != d.tree {
-			d.must(os.Chmod(dir, info.Mode().Perm()|0o011))
+	for dir := d.tree; dir.Dir() != "/tmp" && dir.Dir() != "/"; dir = pvefs.At(filepath.Dir(dir.Dir())) { // the test's own are for root
+		if info, err := os.Stat(dir.Dir()); err == nil && dir.Dir() != d.tree.Dir() {
+			d.must(os.Chmod(dir.Dir(), info.Mode().Perm()|0o011))
 		}
 	}
 	ctx, end := context.WithCancel(context.Background())
@@ -65,7 +66,7 @@ func (d *desk) byMount(name, before, after string) (read, change string) {
 	d.Helper()
 	var readers, writers []string
 	for i, role := range editors {
-		short, file := strings.TrimPrefix(role, "PVE"), filepath.Join(d.tree, name)
+		short, file := strings.TrimPrefix(role, "PVE"), d.tree.Path(name)
 		if as(firstUID+i, func() error { _, err := os.ReadFile(file); return err }) == nil {
 			readers = append(readers, short)
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/generated"
 )
 
@@ -15,7 +16,7 @@ func TestEveryAgentHasItsRole(t *testing.T) {
 	if got, want := slices.Sorted(maps.Keys(roles)), slices.Sorted(maps.Keys(agents())); !slices.Equal(got, want) {
 		t.Fatalf("got roles for %v, want one for each of %v", got, want)
 	}
-	made, err := makeAgents(env{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}, chosen("all"), slog.New(slog.DiscardHandler))
+	made, err := makeAgents(env{Tree: pvefs.At(t.TempDir()), Node: "n1", Run: t.TempDir()}, chosen("all"), slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -24,7 +24,6 @@ import (
 	"etcpve/agents/storage/datastore"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
 	"etcpve/fixtures/system"
 )
 
@@ -114,7 +113,7 @@ func (u tenant) request(verb, path string, form url.Values) error {
 // save returns the refusal of a file that joe saves through the API.
 func (u tenant) save(path, text string) error {
 	digest := ""
-	if now, err := os.ReadFile(filepath.Join(u.tree, path)); err == nil {
+	if now, err := os.ReadFile(u.tree.Path(path)); err == nil {
 		digest = layout.Digest(now)
 	}
 	if status, body := u.use(joeByToken, "POST file", "path", path, "digest", digest, "text", text); status != http.StatusOK {
@@ -203,12 +202,12 @@ func (u tenant) waysIn() map[string]wayIn {
 			return u.save(u.path, "\n"+snapshot+line+"\n") // a pure append would be refused for everybody
 		}},
 		"mount": {try: func(line string) error {
-			return as(firstUID, func() error { return os.WriteFile(filepath.Join(u.tree, u.path), []byte(u.base+line+"\n"), 0o600) })
+			return as(firstUID, func() error { return os.WriteFile(u.tree.Path(u.path), []byte(u.base+line+"\n"), 0o600) })
 		}},
 		"undo": {try: func(line string) error {
 			u.people.Put(u.path, u.base+line+"\n")
 			// A plain save would keep saved memory.
-			u.must(draft.SaveOver(filepath.Join(u.tree, u.path), []byte(u.people.Read(u.path)), []byte(u.base), 0o640))
+			u.must(u.tree.SaveOver(u.path, []byte(u.people.Read(u.path)), []byte(u.base)))
 			var versions []struct{ Version int }
 			u.get(&versions, joeByToken, "GET history", "path", u.path, "limit", "2")
 			if status, body := u.use(joeByToken, "POST undo", "path", u.path, "version", fmt.Sprint(versions[1].Version)); status != http.StatusOK {
@@ -264,14 +263,14 @@ func TestNoWayInGivesAUserWhatIsRoots(t *testing.T) {
 	runTasks(t, env{Tree: d.tree, Node: "n1", Run: d.run, noKVM: true})
 	for kind, base := range map[layout.Kind]string{layout.QEMU: "memory: 64\n", layout.LXC: "hostname: a\nmemory: 64\nswap: 0\nunprivileged: 1\n"} {
 		u := tenant{desk: d, kind: kind, base: base, store: store, backups: new(int64), path: layout.Guest{VMID: 100, Node: "n1", Kind: kind}.Path()}
-		other := filepath.Join(d.tree, strings.Replace(u.path, "100", "200", 1))
+		other := d.tree.Path(strings.Replace(u.path, "100", "200", 1))
 		reset := func() {
 			d.must(os.RemoveAll(other))
 			d.people.Put(u.path, base)
 		}
 		reset()
 		d.await("joe's rights on the mount", func() bool {
-			return as(firstUID, func() error { return os.WriteFile(filepath.Join(d.tree, u.path), []byte(base), 0o600) }) == nil
+			return as(firstUID, func() error { return os.WriteFile(d.tree.Path(u.path), []byte(base), 0o600) }) == nil
 		})
 		ways := u.waysIn()
 		for _, name := range slices.Sorted(maps.Keys(ways)) {
@@ -299,6 +298,6 @@ func TestNoWayInGivesAUserWhatIsRoots(t *testing.T) {
 			}
 			reset()
 		}
-		d.must(os.Remove(filepath.Join(d.tree, u.path)))
+		d.must(os.Remove(d.tree.Path(u.path)))
 	}
 }

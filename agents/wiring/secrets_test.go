@@ -184,8 +184,8 @@ func newPlantedDesk(t *testing.T) *plantedDesk {
 	d.people.Put("user.cfg", d.people.Read("user.cfg")+d.fill.Replace("user:joe@pve:1:0:::::MARK:\n")+"acl:1:/:ann@pve:PVEAuditor:\n")
 	d.write("user.cfg", strings.Replace(d.people.Read("user.cfg"), "PVEVMAdmin", "PVEAuditor", 1))
 	for _, path := range slices.Backward(slices.Sorted(maps.Keys(plantedFiles))) { // a status follows its file
-		_ = os.MkdirAll(filepath.Dir(filepath.Join(d.tree, path)), 0o755) // the write reports it
-		if err := os.WriteFile(filepath.Join(d.tree, path), []byte(d.fill.Replace(plantedFiles[path])), 0o640); err != nil {
+		_ = os.MkdirAll(filepath.Dir(d.tree.Path(path)), 0o755) // the write reports it
+		if err := os.WriteFile(d.tree.Path(path), []byte(d.fill.Replace(plantedFiles[path])), 0o640); err != nil {
 			t.Errorf("%v\n%s", err, d.people.Read(".rejected"))
 		}
 	}
@@ -243,7 +243,7 @@ func (d *plantedDesk) readings(m method.Method) []string {
 	if strings.HasPrefix(m.Path(), "/etcpve/") && m.Keys["path"] != nil {
 		for _, path := range append(slices.Collect(maps.Keys(plantedFiles)), "user.cfg") {
 			forms = append(forms, "path="+path)
-			versions, _ := os.ReadDir(filepath.Join(d.tree, ".history", path))
+			versions, _ := os.ReadDir(d.tree.Path(".history", path))
 			for _, v := range versions {
 				if m.Keys["version"] != nil {
 					forms = append(forms, "path="+path+"&version="+v.Name())
@@ -312,7 +312,7 @@ func TestNoSecretReachesAnAuditorTheReportOrALog(t *testing.T) {
 		}
 	}
 	d.grep(d.run, plantedSecret) // the logs of tasks
-	d.grep(d.tree+"/nodes/n1/tasks", plantedSecret)
+	d.grep(d.tree.Path("nodes/n1/tasks"), plantedSecret)
 }
 
 func TestWhoMayChangeASecretSeesItAndItsMaskKeepsIt(t *testing.T) {

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A begun is an agent that tells when it runs.
@@ -24,7 +26,7 @@ func always(a agent) newAgent {
 
 // TestAnAgentRunsOnce: a second process begins when the first has ended, and not beside it.
 func TestAnAgentRunsOnce(t *testing.T) {
-	p := env{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
+	p := env{Tree: pvefs.At(t.TempDir()), Node: "n1", Run: t.TempDir()}
 	synctest.Test(t, func(t *testing.T) {
 		start := func(names ...string) (runs begun, stop func(), ended chan error) {
 			runs, ended = make(begun), make(chan error, 1)
@@ -65,7 +67,7 @@ type agentFunc func(context.Context) error
 func (f agentFunc) Run(ctx context.Context) error { return f(ctx) }
 
 func TestAFailedAgentIsRestartedAndAHungOneIsLeft(t *testing.T) {
-	p := env{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
+	p := env{Tree: pvefs.At(t.TempDir()), Node: "n1", Run: t.TempDir()}
 	synctest.Test(t, func(t *testing.T) {
 		runs, storage := 0, make(chan struct{})
 		defer close(storage)

@@ -69,7 +69,7 @@ func supervise(ctx context.Context, p env, makers map[string]newAgent, ready fun
 	}
 	made.Wait()
 	go health.publish(running, all) // not waited for: the cluster file system may hang
-	log.Info("agents started", "node", p.Node, "path", p.Tree, "process", health.process)
+	log.Info("agents started", "node", p.Node, "path", p.Tree.Dir(), "process", health.process)
 	<-ctx.Done()
 	if p.guests == "stop" {
 		err = stopGuests(running, p, log)
@@ -135,6 +135,7 @@ func (s *supervised) runOnce(ctx context.Context, p env, log *slog.Logger) (err 
 			err = fmt.Errorf("internal error: %v", fault)
 		}
 	}()
+	p.lifetime = ctx
 	a, err := s.make(p, log)
 	if err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 	"testing/fstest"
 
 	"etcpve/agents/rest/resttest"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/programs"
 )
 
@@ -29,11 +30,11 @@ func TestAClusterMovesInNodeByNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	n := &node{T: t, dir: t.TempDir(), run: run}
-	n.tree = filepath.Join(n.dir, "pve")
+	n.tree = pvefs.At(filepath.Join(n.dir, "pve"))
 	n.mounted()
 	t.Cleanup(n.end)
 	programs.Install(t, n.dir, "pveagent")
-	people := resttest.In(t, n.tree)
+	people := resttest.In(t, n.tree.Dir())
 	n.begin()
 
 	hash, err := exec.Command("openssl", "passwd", "-5", "ann's password").Output()
@@ -62,10 +63,10 @@ func TestAClusterMovesInNodeByNode(t *testing.T) {
 	n.must(err)
 	tools := ""
 	for _, name := range []string{"qm", "pvesh", "pveum", "pvenode"} {
-		tools += fmt.Sprintf("%s() { %s/pveagent --pve %s --node n1 --run %s %[1]s \"$@\"; }\n", name, n.dir, n.tree, n.run)
+		tools += fmt.Sprintf("%s() { %s/pveagent --pve %s --node n1 --run %s %[1]s \"$@\"; }\n", name, n.dir, n.tree.Dir(), n.run)
 	}
 	for _, match := range newClusterCommand.FindAllStringSubmatch(string(page), -1) {
-		shell := exec.Command("sh", "-ec", tools+strings.NewReplacer(`\e`, `\`, "/etc/pve", n.tree).Replace(match[1]))
+		shell := exec.Command("sh", "-ec", tools+strings.NewReplacer(`\e`, `\`, "/etc/pve", n.tree.Dir()).Replace(match[1]))
 		shell.Dir = home
 		if out, err := shell.CombinedOutput(); err != nil || strings.Contains(string(out), "cp: ") {
 			t.Fatalf("%s: %v\n%s", match[1], err, out)
@@ -82,7 +83,7 @@ func TestAClusterMovesInNodeByNode(t *testing.T) {
 		t.Errorf("the next VMID is %s, want 5000", got)
 	}
 	for path, want := range map[string]string{
-		n.tree + "/firewall/100.fw": rules, home + "/nas/images/100/vm-100-disk-0.raw": disk, home + "/nas/images/101/vm-101-disk-0.raw": disk,
+		n.tree.Path("firewall/100.fw"): rules, home + "/nas/images/100/vm-100-disk-0.raw": disk, home + "/nas/images/101/vm-101-disk-0.raw": disk,
 	} {
 		if got, err := os.ReadFile(path); string(got) != want {
 			t.Errorf("%s has changed: %.100q, %v", path, got, err)

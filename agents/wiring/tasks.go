@@ -1,6 +1,7 @@
 package wiring
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,17 +28,24 @@ import (
 	replicationmethods "etcpve/agents/replication/methods"
 	"etcpve/cfs/format/upid"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // newTasks makes the agent that does what is asked for once.
-func newTasks(p env, log *slog.Logger) (agent, error) { return p.taskAgent(log) }
+func newTasks(p env, log *slog.Logger) (agent, error) {
+	timeout := pvefs.RestartTimeout / time.Duration(max(p.speed, 1))
+	return p.taskAgent(p.Tree.Waiting(cmp.Or(p.lifetime, context.Background()), timeout), log)
+}
 
-func (p env) taskAgent(log *slog.Logger) (*task.Agent, error) {
+// taskAgent returns an agent whose tasks use a waiting tree.
+func (p env) taskAgent(waiting pvefs.Tree, log *slog.Logger) (*task.Agent, error) {
+	o := task.Options{Tree: p.Tree, TaskTree: waiting, Node: p.Node, LogDir: p.taskLogs(), Log: log}
+	p.Tree = waiting
 	tasks, err := p.kinds(log).Tasks(p.Tree, p.Node)
 	if err != nil {
 		return nil, err
 	}
-	o := task.Options{Tree: p.Tree, Node: p.Node, LogDir: p.taskLogs(), Handlers: tasks.Handlers, Repairs: tasks.Repairs, Log: log}
+	o.Handlers, o.Repairs = tasks.Handlers, tasks.Repairs
 	importDisk := o.Handlers[vmverbs.ImportDisk] // storages call their copies and uploads the same
 	delete(o.Handlers, vmverbs.ImportDisk)
 	task.Register(o.Handlers, hamethods.Tasks(p.Tree))

@@ -11,10 +11,11 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/tasks"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestEveryTaskTypeHasARowAndAHandler(t *testing.T) {
-	a, err := newTasks(env{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}, slog.New(slog.DiscardHandler))
+	a, err := newTasks(env{Tree: pvefs.At(t.TempDir()), Node: "n1", Run: t.TempDir()}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +78,7 @@ func forwardingMethods() map[string]string {
 }
 
 func TestTaskTypesTakeEveryParameterOfTheirMethods(t *testing.T) {
-	p := env{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
+	p := env{Tree: pvefs.At(t.TempDir()), Node: "n1", Run: t.TempDir()}
 	methods := p.methods(access.NewAuthenticator(p.Tree), slog.New(slog.DiscardHandler))
 	for at, text := range forwardingMethods() {
 		m, words := method.Find(methods, at), strings.Fields(text)

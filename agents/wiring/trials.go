@@ -15,13 +15,14 @@ import (
 	vmtrial "etcpve/agents/qemu/trial"
 	"etcpve/agents/qemu/verbs"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // trials are those of backups of this node.
 func (p env) trials() trial.Trials {
 	pmxcfs, _ := host.Own("pmxcfs") // its start says that it is missing
 	return trial.Trials{Tree: p.Tree, Pmxcfs: pmxcfs, Dir: filepath.Join(filepath.Dir(p.guestRun()), "pve-trial"), Node: func(dir string) (trial.Node, error) {
-		apart := env{Tree: filepath.Join(dir, "pve"), Node: p.Node, Run: filepath.Join(dir, "run"), noKVM: p.noKVM, sealed: true}
+		apart := env{Tree: pvefs.At(filepath.Join(dir, "pve")), Node: p.Node, Run: filepath.Join(dir, "run"), noKVM: p.noKVM, sealed: true}
 		return apart.trialNode()
 	}}
 }

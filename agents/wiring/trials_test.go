@@ -91,7 +91,7 @@ func TestABootTestLeavesTheClusterAlone(t *testing.T) {
 	scratch := t.TempDir()
 	key, err := blob.GenerateKey()
 	n.must(err)
-	n.must(os.Mkdir(filepath.Join(n.tree, "priv/storage"), 0o700))
+	n.must(os.Mkdir(n.tree.Path("priv/storage"), 0o700))
 	n.write("priv/storage/ds.enc", string(key))
 	n.write("storage.cfg", "dir: local\n\tpath "+n.dir+"/store\n\tcontent images\n\ndatastore: ds\n\tpath "+n.dir+"/ds\n")
 	image := filepath.Join(n.dir, "store/images/100/vm-100-disk-0.raw")
@@ -136,14 +136,14 @@ func TestABootTestLeavesTheClusterAlone(t *testing.T) {
 func (n *node) filesButTasks() map[string]string {
 	n.Helper()
 	files := map[string]string{}
-	n.must(fs.WalkDir(os.DirFS(n.tree), ".", func(path string, e fs.DirEntry, err error) error {
+	n.must(fs.WalkDir(n.tree, ".", func(path string, e fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
 		case path == task.Dir("n1"):
 			return fs.SkipDir
 		case e.Type().IsRegular() && path[0] != '.':
-			content, err := os.ReadFile(filepath.Join(n.tree, path))
+			content, err := os.ReadFile(n.tree.Path(path))
 			files[path] = string(content)
 			return err
 		}
@@ -160,8 +160,8 @@ func (n *node) untouched(scratch, conf string) {
 		n.Errorf("%v, %v", left, err)
 	}
 	n.await("no process to be left", func() bool { return exec.Command("pgrep", "-f", n.run+"/pve-trial").Run() != nil })
-	text, err := os.ReadFile(filepath.Join(n.tree, example))
-	power, _ := os.ReadDir(filepath.Join(n.tree, "power"))
+	text, err := os.ReadFile(n.tree.Path(example))
+	power, _ := os.ReadDir(n.tree.Path("power"))
 	if string(text) != conf || err != nil || len(power) > 1 {
 		n.Errorf("%v, %v, the configuration is now\n%s", err, power, text)
 	}

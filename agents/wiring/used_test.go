@@ -11,12 +11,13 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/cli/clitest"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // TestWhatPeopleUseGoesOnWorking: each command, option, method and parameter that there
 // has been.
 func TestWhatPeopleUseGoesOnWorking(t *testing.T) {
-	p := env{Tree: t.TempDir(), Node: "n1", Run: t.TempDir()}
+	p := env{Tree: pvefs.At(t.TempDir()), Node: "n1", Run: t.TempDir()}
 	all := map[string]*cli.Tool{}
 	for name, tool := range tools {
 		all[name] = tool(p)

@@ -23,7 +23,7 @@ func TestAUserWorksOnAGuest(t *testing.T) {
 	d.people.Put(example, "cipassword: secret\ncores: 1\nmemory: 256\n")
 	d.people.Put("nodes/n1/qemu-server/200.conf", "memory: 256\n")
 	d.people.Put("user.cfg", d.people.Read("user.cfg")+"user:joe@pam:1:0:::::\nuser:ann@pam:1:0:::::\nrole:Tuner:VM.Audit,VM.Config.Memory:\nacl:1:/vms/100:joe@pam:Tuner:\n")
-	file := filepath.Join(d.tree, example)
+	file := d.tree.Path(example)
 	d.await("joe's rights", func() bool {
 		info, err := os.Stat(file)
 		return err == nil && info.Mode().Perm() == 0o646
@@ -95,7 +95,7 @@ func TestAUserWorksOnAGuest(t *testing.T) {
 			t.Errorf("%d is told: %v\n%s", who, err, said)
 		}
 	}
-	if _, err := os.Stat(filepath.Join(d.tree, "nodes/n1/qemu-server/300.conf")); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(d.tree.Path("nodes/n1/qemu-server/300.conf")); !errors.Is(err, fs.ErrNotExist) {
 		t.Error(err)
 	}
 }

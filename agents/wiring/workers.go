@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // taskCommand runs one task, whose UPID it reads from standard input.
@@ -56,7 +57,8 @@ func runTask(ctx context.Context, p env) int {
 	name, err := io.ReadAll(os.Stdin)
 	var a *task.Agent
 	if err == nil {
-		a, err = p.taskAgent(log)
+		p.Tree = p.Tree.Waiting(ctx, pvefs.RestartTimeout) // this process has no loop that must not wait
+		a, err = p.taskAgent(p.Tree, log)
 	}
 	if err == nil {
 		err = a.Work(ctx, string(name))

@@ -8,7 +8,7 @@ import (
 	"syscall"
 
 	"etcpve/cfs/format/lazyregexp"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // refused finds the path in the text of an error that has lost its kind on the way.
@@ -20,7 +20,7 @@ func explainQuorum(err error) error {
 	if err == nil {
 		return nil
 	}
-	call, ok := treefile.FailedCall(err)
+	call, ok := pvefs.FailedCall(err)
 	if !ok || !errors.Is(call, syscall.EACCES) {
 		m := refused.FindStringSubmatch(err.Error())
 		if m == nil {
@@ -28,13 +28,13 @@ func explainQuorum(err error) error {
 		}
 		call = &fs.PathError{Path: m[1], Err: syscall.EACCES}
 	}
-	tree, ok := treefile.RootOf(call.Path)
+	tree, ok := pvefs.Containing(call.Path)
 	switch {
 	case !ok:
-	case treefile.IsReadOnly(tree):
-		return fmt.Errorf("no quorum: %s is read-only until a majority of the nodes is online, see 'pvecm status' (%w)", tree, err)
-	case treefile.IsDueToQuorum(tree, call):
-		return fmt.Errorf("no quorum: %s was read-only for a moment, and is writable again (%w)", tree, err)
+	case tree.IsReadOnly():
+		return fmt.Errorf("no quorum: %s is read-only until a majority of the nodes is online, see 'pvecm status' (%w)", tree.Dir(), err)
+	case tree.IsDueToQuorum(call):
+		return fmt.Errorf("no quorum: %s was read-only for a moment, and is writable again (%w)", tree.Dir(), err)
 	}
 	return err
 }

@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // TestChangesAreRecordedUnderWhoAskedForThem and not under root, as which agents run.
@@ -14,14 +14,14 @@ func TestChangesAreRecordedUnderWhoAskedForThem(t *testing.T) {
 	r := newRig(t)
 	index := r.tree.Index()
 	save := func(name string) func() error {
-		return func() error { return draft.Save(r.path(name), []byte("x"), 0o640) }
+		return func() error { return pvefs.At(r.dir).Save(name, []byte("x")) }
 	}
 	for _, c := range [][2]string{{"ann@pve!ci", "a"}, {"root@pam", "b"}} {
-		if err := draft.For(r.path(""), c[0], save(c[1])); err != nil {
+		if err := pvefs.At(r.path("")).As(c[0], save(c[1])); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := draft.For(r.path(""), "ann@pve", func() error { return os.Remove(r.path("a")) }); err != nil {
+	if err := pvefs.At(r.path("")).As("ann@pve", func() error { return os.Remove(r.path("a")) }); err != nil {
 		t.Fatal(err)
 	}
 	r.write("c", "x")

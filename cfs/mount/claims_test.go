@@ -14,7 +14,7 @@ import (
 
 	"etcpve/cfs/command"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/cfs/tree"
 
 	"golang.org/x/sys/unix"
@@ -196,7 +196,7 @@ func TestClaimsEnd(t *testing.T) {
 
 func TestADraftCreatesAGuestWithoutAClaim(t *testing.T) {
 	r := newRig(t)
-	create := func(path string) error { return draft.Create(r.path(path), []byte("lock: create\n"), 0o640) }
+	create := func(path string) error { return pvefs.At(r.dir).Create(path, []byte("lock: create\n")) }
 	var err error
 	if commits := r.commitsOf(func() { err = create("nodes/n1/qemu-server/100.conf") }); err != nil || commits != 1 {
 		t.Errorf("got %d commits and the error %v, want one commit", commits, err)

@@ -31,7 +31,7 @@ var (
 )
 
 // errnos says which errno a program sees for each reason. Clients rely on root getting EACCES from an
-// ordinary file only for lack of quorum: see treefile.IsDueToQuorum.
+// ordinary file only for lack of quorum: see pvefs.Tree.IsDueToQuorum.
 var errnos = []struct {
 	reason error
 	errno  syscall.Errno

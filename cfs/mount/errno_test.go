@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"etcpve/cfs/consensus"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/cfs/tree"
 
 	"golang.org/x/sys/unix"
@@ -55,7 +55,7 @@ func TestAClientRecognizesALostQuorumAfterItsReturn(t *testing.T) {
 	}
 	for want, failures := range map[bool][]error{true: withoutQuorum, false: withQuorum} {
 		for _, err := range failures {
-			if got := treefile.IsDueToQuorum(r.path(""), err); got != want || !isErrno(err, syscall.EACCES) {
+			if got := pvefs.At(r.path("")).IsDueToQuorum(err); got != want || !isErrno(err, syscall.EACCES) {
 				t.Errorf("IsDueToQuorum(%v) = %t, want EACCES and %t", err, got, want)
 			}
 		}

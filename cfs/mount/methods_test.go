@@ -6,22 +6,21 @@ import (
 	"strings"
 	"testing"
 
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/txdir"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestInAFullTreeOnlyTogetherSavesFileByFile(t *testing.T) {
 	r := newRig(t)
 	r.write("shrinks", "long")
 	r.fillBytes()
-	edit := func(tree string) error {
-		return errors.Join(draft.Save(tree+"/shrinks", []byte("x"), 0o640), draft.Save(tree+"/grows", []byte("much too long"), 0o640))
+	edit := func(tree pvefs.Tree) error {
+		return errors.Join(tree.Save("shrinks", []byte("x")), tree.Save("grows", []byte("much too long")))
 	}
-	if err := txdir.Atomically(t.Context(), r.dir, "", edit); !txdir.LacksRoom(err) {
+	if err := pvefs.At(r.dir).Atomically(t.Context(), "", edit); !pvefs.LacksRoom(err) {
 		t.Errorf("Atomically: got %v, want no space", err)
 	}
 	r.holds("shrinks", "long")
-	if err := txdir.Together(t.Context(), r.dir, "", edit); !txdir.LacksRoom(err) {
+	if err := pvefs.At(r.dir).Together(t.Context(), "", edit); !pvefs.LacksRoom(err) {
 		t.Errorf("Together: got %v, want no space", err)
 	}
 	r.holds("shrinks", "x")
@@ -34,7 +33,7 @@ func TestOnlyAMethodRemovesTheLockOfARunningTask(t *testing.T) {
 	r.write(trashedPath, "lock: migrate\nname: a\n")
 	r.sh("mkdir .tx/t; echo 'name: a' >.tx/t/" + trashedPath + "; mv .tx/t .tx/t.commit")
 	r.holds(trashedPath, "lock: migrate\nname: a\n")
-	err := txdir.Atomically(t.Context(), r.dir, "", func(tree string) error { return draft.Save(tree+"/"+trashedPath, []byte("name: a\n"), 0o640) })
+	err := pvefs.At(r.dir).Atomically(t.Context(), "", func(tree pvefs.Tree) error { return tree.Save(trashedPath, []byte("name: a\n")) })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +43,7 @@ func TestOnlyAMethodRemovesTheLockOfARunningTask(t *testing.T) {
 func TestAMethodRenumbersAGuestWithItsMembershipsInOneCommit(t *testing.T) {
 	r := newTrashRig(t)
 	const renumbered = "nodes/n1/qemu-server/300.conf"
-	err := txdir.Atomically(t.Context(), r.dir, "", func(tree string) error { return os.Rename(tree+"/"+trashedPath, tree+"/"+renumbered) })
+	err := pvefs.At(r.dir).Atomically(t.Context(), "", func(tree pvefs.Tree) error { return os.Rename(tree.Path(trashedPath), tree.Path(renumbered)) })
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"etcpve/cfs/command"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/cfs/tree"
 
 	"golang.org/x/sys/unix"
@@ -92,7 +92,7 @@ func TestNoEditIsLost(t *testing.T) {
 		for w := range writers {
 			all.Go(func() {
 				for i := range edits {
-					err := draft.Edit(t.Context(), r.path("log"), 0o640, func(old []byte) ([]byte, error) {
+					err := pvefs.At(r.dir).Edit(t.Context(), "log", func(old []byte) ([]byte, error) {
 						return fmt.Appendf(old, "%d-%d-%d\n", n, w, i), nil
 					})
 					if err != nil {
@@ -158,7 +158,7 @@ func TestSaveOnlyOverWhatWasRead(t *testing.T) {
 		if _, moved := r.tree.Lookup("nodes/n2/qemu-server/100.conf"); moved {
 			r.remote(command.Remove, "nodes/n2/qemu-server/100.conf", "", "")
 		}
-		must(t, draft.Save(r.path(file), []byte(text), 0o640))
+		must(t, pvefs.At(r.dir).Save(file, []byte(text)))
 		digest := sha1.Sum([]byte(c.read))
 		name := r.path(file + ".over." + hex.EncodeToString(digest[:]))
 		must(t, os.WriteFile(name, []byte("memory: 700\n"), 0o640))
@@ -179,14 +179,14 @@ func TestOverIsCheckedInOrder(t *testing.T) {
 		name, before, theirs string
 		want                 error
 	}{
-		{"changed", "a", "b", draft.ErrChanged}, {"made", "", "b", draft.ErrChanged}, {"the same", "a", "a", nil},
+		{"changed", "a", "b", pvefs.ErrChanged}, {"made", "", "b", pvefs.ErrChanged}, {"the same", "a", "a", nil},
 	} {
 		r := newRig(t)
 		if c.before != "" {
 			r.write("f", c.before)
 		}
 		r.first = &command.Command{Op: command.Write, Path: "f", Data: []byte(c.theirs), Node: "far"}
-		err := draft.SaveOver(r.path("f"), []byte(c.before), []byte("ours"), 0o640)
+		err := pvefs.At(r.dir).SaveOver("f", []byte(c.before), []byte("ours"))
 		if !errors.Is(err, c.want) {
 			t.Errorf("%s: %v; want %v", c.name, err, c.want)
 		}

@@ -15,6 +15,7 @@ import (
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/gitenv"
 )
 
@@ -95,7 +96,7 @@ func (r *rig) trashed(vmid uint32) []trash.Entry {
 func (r *rig) settle(vmid uint32) {
 	r.t.Helper()
 	for _, e := range r.trashed(vmid) {
-		if err := trash.Dir(r.t.Context(), r.dir).Store(e); err != nil {
+		if err := trash.Dir(r.t.Context(), pvefs.At(r.dir)).Store(e); err != nil {
 			r.t.Fatal(err)
 		}
 	}
@@ -202,7 +203,7 @@ func TestAnotherVMIDDropsNoFilter(t *testing.T) {
 			if _, denied := user.Parse(r.read("user.cfg")).Grants()[user.Grant{Path: "/vms/101", Who: "bob@pve", Role: "NoAccess"}]; !denied {
 				t.Errorf("user.cfg:\n%s", r.read("user.cfg"))
 			}
-			lines, err := trash.Dir(t.Context(), r.dir).Leftovers(layout.Guest{VMID: 101, Node: "n1", Kind: layout.QEMU})
+			lines, err := trash.Dir(t.Context(), pvefs.At(r.dir)).Leftovers(layout.Guest{VMID: 101, Node: "n1", Kind: layout.QEMU})
 			for _, want := range []string{"vm-100-disk-0", "firewall/100.fw", "PVEVMAdmin of ann@pve", "pool 'web'", "ha/resources.cfg", "'apart'", "'own'", "vzdump.cron", "100-0"} {
 				if err != nil || !strings.Contains(strings.Join(lines, "\n"), want) {
 					t.Errorf("%s is not among the leftovers %q, %v", want, lines, err)
@@ -291,7 +292,7 @@ func TestAJobReturnsWithGuestsThatLeftTogether(t *testing.T) {
 
 func (r *rig) leftovers(vmid uint32) string {
 	r.t.Helper()
-	lines, err := trash.Dir(r.t.Context(), r.dir).Leftovers(layout.Guest{VMID: vmid, Node: "n1", Kind: layout.QEMU})
+	lines, err := trash.Dir(r.t.Context(), pvefs.At(r.dir)).Leftovers(layout.Guest{VMID: vmid, Node: "n1", Kind: layout.QEMU})
 	must(r.t, err)
 	return strings.Join(lines, "\n")
 }

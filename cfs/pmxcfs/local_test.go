@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"etcpve/cfs/layout/txdir"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/cfs/pvecm"
 	"etcpve/fixtures/loopback"
 )
@@ -133,8 +133,8 @@ func TestAPreparedNodeLeavesTransactionsOn(t *testing.T) {
 	n.ask("updatecerts", "--silent", "--mount", n.dir, "--node", "n1")
 	n.ask("create", "lab", "--link0", loopback.Address(1).String())
 	n.ask("addnode", "n2", "--votes", "0", "--link0", loopback.Address(2).String())
-	err := txdir.Atomically(t.Context(), n.dir, "", func(tree string) error {
-		return os.WriteFile(filepath.Join(tree, "notes"), []byte("text\n"), 0o600)
+	err := pvefs.At(n.dir).Atomically(t.Context(), "", func(tree pvefs.Tree) error {
+		return os.WriteFile(tree.Path("notes"), []byte("text\n"), 0o600)
 	})
 	if err != nil || !n.exists("notes") {
 		t.Errorf("a transaction after pvecm addnode: got %v, want it committed", err)

@@ -26,7 +26,7 @@ import (
 	"etcpve/cfs/format/rules/attachment"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/cfs/tree"
 )
 
@@ -69,7 +69,7 @@ func restore(ctx context.Context, c *cli.Call) error {
 		return err
 	}
 	if c.Has("network-to") {
-		if from, err = withOwnNetwork(from, or(c, "mount", defaultMount), c.Value("network-to")); err != nil {
+		if from, err = withOwnNetwork(from, pvefs.At(or(c, "mount", defaultMount)), c.Value("network-to")); err != nil {
 			return err
 		}
 		defer os.Remove(from)
@@ -81,9 +81,9 @@ func restore(ctx context.Context, c *cli.Call) error {
 	if err != nil {
 		return err
 	}
-	r := restoration{mount: or(c, "mount", defaultMount), withPower: c.Bool("power"), say: func(format string, args ...any) { fmt.Fprintf(c.Out, format+"\n", args...) }}
-	if _, err := os.Stat(filepath.Join(r.mount, ".version")); err != nil {
-		return fmt.Errorf("%s: pmxcfs is not mounted there: %w", r.mount, err)
+	r := restoration{mount: pvefs.At(or(c, "mount", defaultMount)), withPower: c.Bool("power"), say: func(format string, args ...any) { fmt.Fprintf(c.Out, format+"\n", args...) }}
+	if _, err := r.mount.Stat(".version"); err != nil {
+		return fmt.Errorf("%s: pmxcfs is not mounted there: %w", r.mount.Dir(), err)
 	}
 	return r.bringBack(ctx, t)
 }
@@ -101,7 +101,7 @@ func restoreWhole(c *cli.Call, from string, isRunning bool) (err error) {
 		defer os.Remove(from)
 	}
 	if isRunning {
-		return of(c).replaceTree(from, or(c, "mount", defaultMount), c.Out)
+		return of(c).replaceTree(from, pvefs.At(or(c, "mount", defaultMount)), c.Out)
 	}
 	return replaceDatabase(c, from)
 }
@@ -142,7 +142,7 @@ func (d *daemon) runs() bool {
 }
 
 // replaceTree has the running pmxcfs start again with the tree of a backup, and waits for its mount.
-func (d *daemon) replaceTree(from, mount string, out io.Writer) error {
+func (d *daemon) replaceTree(from string, mount pvefs.Tree, out io.Writer) error {
 	var before cluster.Report
 	if err := d.ask("status", nil, &before); err != nil {
 		return err
@@ -151,7 +151,7 @@ func (d *daemon) replaceTree(from, mount string, out io.Writer) error {
 		return fmt.Errorf("restore: %w", err)
 	}
 	return d.await(out, func(r cluster.Report) bool {
-		_, err := os.Stat(filepath.Join(mount, ".version"))
+		_, err := mount.Stat(".version")
 		return r.Began != before.Began && r.Quorate && err == nil
 	})
 }
@@ -173,7 +173,7 @@ func replaceDatabase(c *cli.Call, from string) error {
 // restoration brings files back through the mount, so that all nodes see them, each is
 // judged like any other save, and the history has what was there.
 type restoration struct {
-	mount     string
+	mount     pvefs.Tree
 	withPower bool
 	say       func(format string, args ...any)
 }
@@ -221,14 +221,14 @@ func (r restoration) bringBack(ctx context.Context, t *tree.Tree) (err error) {
 		if path = currentPath(path, guests, renamed); path == "" || isOfItsMoment(path) || path == inherited.File || path == inherited.RecordedFile {
 			continue
 		}
-		full := filepath.Join(r.mount, path)
+		full := path
 		if e.Dir {
-			if e := os.Mkdir(full, 0o755); e != nil && !errors.Is(e, fs.ErrExist) {
+			if e := r.mount.Mkdir(full); e != nil && !errors.Is(e, fs.ErrExist) {
 				err = errors.Join(err, e)
 			}
 			continue
 		}
-		now, e2 := os.ReadFile(full)
+		now, e2 := r.mount.ReadFile(full)
 		if e2 == nil && (bytes.Equal(now, e.Data) || isIdentity(path)) || strings.HasPrefix(path, "priv/lock/") {
 			same++
 			continue
@@ -265,10 +265,10 @@ func (r restoration) save(path string, content []byte) (err error) {
 			return err
 		}
 	}
-	if err := draft.Vouch(r.mount, content); err != nil {
+	if err := r.mount.Vouch(content); err != nil {
 		return err
 	}
-	return draft.Save(filepath.Join(r.mount, path), content, 0o640)
+	return r.mount.Save(path, content)
 }
 
 // currentPath returns where a file of a backup belongs now that guests have moved and nodes were
@@ -297,7 +297,7 @@ func (r restoration) renamedSince(t *tree.Tree) map[string]string {
 		return d
 	}
 	saved, _ := t.Lookup(corosync.File)
-	text, _ := os.ReadFile(filepath.Join(r.mount, corosync.File))
+	text, _ := r.mount.ReadFile(corosync.File)
 	now, renamed := define(text), map[string]string{}
 	for _, old := range define(saved.Data).Nodes {
 		if _, inUse := now.Node(old.Name); inUse {
@@ -325,9 +325,9 @@ func sorted(paths map[string]tree.Entry) []string {
 func (r restoration) guests() map[uint32]string {
 	found := map[uint32]string{}
 	for _, kind := range []layout.Kind{layout.QEMU, layout.LXC} {
-		list, _ := filepath.Glob(filepath.Join(r.mount, "nodes", "*", kind.Dir(), "*.conf")) // the pattern is one
+		list, _ := filepath.Glob(r.mount.Path("nodes", "*", kind.Dir(), "*.conf")) // the pattern is one
 		for _, name := range list {
-			path, err := filepath.Rel(r.mount, name)
+			path, err := filepath.Rel(r.mount.Dir(), name)
 			if g, ok := layout.GuestOf(path); err == nil && ok {
 				found[g.VMID] = path
 			}

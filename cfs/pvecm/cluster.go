@@ -23,6 +23,7 @@ import (
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/property"
 	"etcpve/cfs/join"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/cfs/peer"
 
 	"golang.org/x/sys/unix"
@@ -210,7 +211,7 @@ func add(ctx context.Context, c *cli.Call) (err error) {
 	if err := d.joinInTurn(ctx, e, c.Out); err != nil {
 		return err
 	}
-	return d.settle(ctx, or(c, "mount", defaultMount), before, c.Out)
+	return d.settle(ctx, pvefs.At(or(c, "mount", defaultMount)), before, c.Out)
 }
 
 // joinInTurn repeats the request to join while the member is too busy to answer.
@@ -260,11 +261,11 @@ func addnode(_ context.Context, c *cli.Call) (err error) {
 
 // settle waits until the joined node has started again and has the cluster's tree, and
 // makes the node's directories in it. It may have had quorum before, in another group.
-func (d *daemon) settle(ctx context.Context, mount string, before cluster.Report, out io.Writer) error {
+func (d *daemon) settle(ctx context.Context, mount pvefs.Tree, before cluster.Report, out io.Writer) error {
 	node := ""
 	err := d.await(out, func(r cluster.Report) bool {
 		node = r.Node
-		return r.Began != before.Began && r.Quorate && r.Applied > 0 && mounted(mount)
+		return r.Began != before.Began && r.Quorate && r.Applied > 0 && mounted(mount.Dir())
 	})
 	if err != nil {
 		return fmt.Errorf("the node was added to the cluster configuration, but the join did not complete: %w", err)
@@ -308,7 +309,7 @@ func (d *daemon) settleAlone(out io.Writer, wasRemoved bool) error {
 	if err != nil || d.socket != control.Path {
 		return err // a trial beside the node itself is mounted somewhere else
 	}
-	p := mountedTree{mount: defaultMount, node: node, now: time.Now(), say: func(string, ...any) {}}
+	p := mountedTree{mount: pvefs.At(defaultMount), node: node, now: time.Now(), say: func(string, ...any) {}}
 	if !wasRemoved {
 		return complete(p)
 	}
@@ -419,14 +420,14 @@ func delnode(ctx context.Context, c *cli.Call) error {
 	if err != nil {
 		return err
 	}
-	if err := (mountedTree{mount: defaultMount}).checkRemovable(r, node); err != nil {
+	if err := (mountedTree{mount: pvefs.At(defaultMount)}).checkRemovable(r, node); err != nil {
 		return err
 	}
 	if err := of(c).ask("remove", node, nil); err != nil {
 		return err
 	}
 	fmt.Fprintf(c.Out, "node %s was removed from the cluster\n", node)
-	fmt.Fprint(c.Out, guestsLeftOn(defaultMount, node))
+	fmt.Fprint(c.Out, guestsLeftOn(pvefs.At(defaultMount), node))
 	content, _ := os.ReadFile(filepath.Join(defaultMount, cephcluster.File)) // most clusters have no Ceph
 	if cephcluster.Parse(string(content)).HasDaemonsOn(node) {
 		fmt.Fprintf(c.Out, "Ceph still has daemons or OSDs of %s; to remove them, run 'pveceph node remove %[1]s'\n", node)
@@ -434,7 +435,7 @@ func delnode(ctx context.Context, c *cli.Call) error {
 	if of(c).socket != control.Path {
 		return nil // a trial beside the node itself is mounted somewhere else
 	}
-	p := mountedTree{mount: defaultMount, say: func(string, ...any) {}}
+	p := mountedTree{mount: pvefs.At(defaultMount), say: func(string, ...any) {}}
 	if err := p.revokeTicketKey(ctx); err != nil {
 		return fmt.Errorf("node %s can still make login tickets for the cluster; see \"Replacing the keys\" in pvecm(1): %w", node, err)
 	}

@@ -21,7 +21,7 @@ var stateOfPower = map[string]string{"running": "started", "stopped": "stopped"}
 // keeps its present state, or takes that of its power file. Without either, or on an offline node
 // where HA does not manage it yet, HA ignores it.
 func (r restoration) withPresentStates(backup []byte) ([]byte, error) {
-	tree := view.Dir(r.mount)
+	tree := view.Of(r.mount)
 	text, err := tree.Text(resources.File)
 	present, saved, result := resources.Parse(text), resources.Parse(string(backup)), section.ParseDocument(string(backup), "")
 	for _, id := range slices.Sorted(maps.Keys(saved)) {

@@ -3,13 +3,11 @@ package pvecm
 import (
 	"context"
 	"io/fs"
-	"path/filepath"
 
 	"etcpve/cfs/format/inherited"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/unsafedefault"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
 )
 
 // unsafeDefaults returns the places of a tree that keep an old default here.
@@ -36,7 +34,7 @@ func (r restoration) inheritDefaults(ctx context.Context, backup fs.FS) error {
 	if len(entries) == 0 {
 		return nil
 	}
-	return draft.Edit(ctx, filepath.Join(r.mount, inherited.File), 0o600, func(old string) (string, error) {
+	return r.mount.Edit(ctx, inherited.File, func(old string) (string, error) {
 		return inherited.With(old, entries...), nil
 	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"etcpve/cfs/database"
 	"etcpve/cfs/format/hostfiles"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/cfs/tree"
 )
 
@@ -21,7 +22,7 @@ var networkFiles = []string{hostfiles.Interfaces, hostfiles.NICNames, hostfiles.
 // node has the network files that it has now, and the other nodes have none. The backup's own go
 // to nodes/NODE in that directory. Correcting them after the restore would be too late: the agents
 // apply them at once.
-func withOwnNetwork(backup, mount, dir string) (string, error) {
+func withOwnNetwork(backup string, mount pvefs.Tree, dir string) (string, error) {
 	t, err := readBackup(backup)
 	if err != nil {
 		return "", err
@@ -30,13 +31,13 @@ func withOwnNetwork(backup, mount, dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	own, err := os.Readlink(filepath.Join(mount, "local"))
+	own, err := os.Readlink(mount.Path("local"))
 	if err != nil {
 		return "", err
 	}
 	parent, isInBackup := t.Lookup("nodes/" + filepath.Base(own))
 	for _, name := range networkFiles {
-		content, err := os.ReadFile(filepath.Join(mount, "local", name))
+		content, err := mount.ReadFile(filepath.Join("local", name))
 		if errors.Is(err, fs.ErrNotExist) || !isInBackup { // without a file, the machine stays as it is
 			continue
 		}

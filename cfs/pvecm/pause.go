@@ -5,14 +5,12 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/section"
-	"etcpve/cfs/layout/draft"
 )
 
 // pausedWithin is for how long the master of high availability is awaited, which looks
@@ -21,7 +19,7 @@ const pausedWithin = time.Minute
 
 // services returns the states of those that high availability has on a node, by id.
 func (p mountedTree) services(node string) (map[string]string, error) {
-	text, err := os.ReadFile(p.path(resources.StatusFile))
+	text, err := p.mount.ReadFile(resources.StatusFile)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(text) == 0 {
 		return nil, nil
 	}
@@ -48,7 +46,7 @@ func pausedFile(node string) string { return "priv/after-rename-of-" + node }
 // would take the node for lost, and start elsewhere what may still run there. It returns the
 // commands that give everything back, for the time after, also those of an interrupted run.
 func (p mountedTree) pause(node string) (after []string, err error) {
-	earlier, err := os.ReadFile(p.path(pausedFile(node)))
+	earlier, err := p.mount.ReadFile(pausedFile(node))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -62,7 +60,7 @@ func (p mountedTree) pause(node string) (after []string, err error) {
 			return nil, fmt.Errorf("high availability is about to start %s of node %s on another node (%s): wait until that has finished", id, node, state)
 		}
 	}
-	text, err := os.ReadFile(p.path("ha/resources.cfg"))
+	text, err := p.mount.ReadFile("ha/resources.cfg")
 	if err != nil {
 		return nil, err
 	}
@@ -88,10 +86,10 @@ func (p mountedTree) pause(node string) (after []string, err error) {
 		after = append(after, command+state)
 	}
 	if len(after) > 0 {
-		if err := draft.Save(p.path(pausedFile(node)), []byte(strings.Join(after, "\n")+"\n"), 0o600); err != nil {
+		if err := p.mount.Save(pausedFile(node), []byte(strings.Join(after, "\n")+"\n")); err != nil {
 			return nil, err
 		}
-		if err := draft.SaveOver(p.path("ha/resources.cfg"), text, []byte(d.String()), 0o640); err != nil {
+		if err := p.mount.SaveOver("ha/resources.cfg", text, []byte(d.String())); err != nil {
 			return nil, err
 		}
 		p.say("high availability ignores the resources on node %s during the rename", node)

@@ -16,8 +16,7 @@ import (
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/rules/attachment"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/txdir"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // rename gives a node that is down another name. What the tree has of it moves first and the
@@ -25,7 +24,7 @@ import (
 // guests that it does not have, and what was interrupted can be run again.
 func rename(ctx context.Context, c *cli.Call) error {
 	old, name, d := c.Value("node"), c.Value("name"), of(c)
-	p := mountedTree{mount: or(c, "mount", defaultMount), node: name, say: func(format string, args ...any) { fmt.Fprintf(c.Out, format+"\n", args...) }}
+	p := mountedTree{mount: pvefs.At(or(c, "mount", defaultMount)), node: name, say: func(format string, args ...any) { fmt.Fprintf(c.Out, format+"\n", args...) }}
 	if old == name {
 		return fmt.Errorf("node %s already has that name", old)
 	}
@@ -33,7 +32,7 @@ func rename(ctx context.Context, c *cli.Call) error {
 	err := d.ask("rename", r, nil)
 	lone := err != nil && err.Error() == cluster.ErrAlone.Error()
 	if lone {
-		_, err = os.Stat(p.path("nodes/" + old))
+		_, err = p.mount.Stat("nodes/" + old)
 	}
 	if err != nil {
 		return err
@@ -65,7 +64,7 @@ func rename(ctx context.Context, c *cli.Call) error {
 		fmt.Fprintf(c.Out, "when it is back online, and not before, run: %s\n", line)
 	}
 	if lone {
-		return draft.Save(p.path(pausedFile(old)), nil, 0o600) // for removeFormerNames
+		return p.mount.Save(pausedFile(old), nil) // for removeFormerNames
 	}
 	return p.remove(pausedFile(old))
 }
@@ -76,14 +75,14 @@ func (p mountedTree) removeFormerNames() error {
 	if isStandalone, err := p.missing(corosync.File); err != nil || !isStandalone {
 		return err
 	}
-	marks, err := filepath.Glob(p.path(pausedFile("*")))
+	marks, err := filepath.Glob(p.mount.Path(pausedFile("*")))
 	for _, mark := range marks {
-		old := strings.TrimPrefix(mark, p.path(pausedFile("")))
+		old := strings.TrimPrefix(mark, p.mount.Path(pausedFile("")))
 		if info, err := os.Stat(mark); err != nil || info.Size() > 0 || old == p.node {
 			continue
 		}
 		if p.hasOnlyMadeFiles(old) {
-			err = errors.Join(err, os.RemoveAll(p.path("nodes/"+old)))
+			err = errors.Join(err, os.RemoveAll(p.mount.Path("nodes/"+old)))
 		}
 		err = errors.Join(err, os.Remove(mark))
 	}
@@ -91,7 +90,7 @@ func (p mountedTree) removeFormerNames() error {
 }
 
 func (p mountedTree) hasOnlyMadeFiles(node string) bool {
-	err := fs.WalkDir(os.DirFS(p.path("nodes/"+node)), ".", func(name string, e fs.DirEntry, err error) error {
+	err := fs.WalkDir(os.DirFS(p.mount.Path("nodes/"+node)), ".", func(name string, e fs.DirEntry, err error) error {
 		if err == nil && !e.IsDir() && !slices.Contains(made, name) {
 			return fs.ErrExist
 		}
@@ -103,10 +102,10 @@ func (p mountedTree) hasOnlyMadeFiles(node string) bool {
 // renameFiles moves a node's directory and changes the references to it, in one commit.
 func (p mountedTree) renameFiles(ctx context.Context, old string) error {
 	var done []string
-	err := txdir.Together(ctx, p.mount, "rename node "+old+" to "+p.node, func(tree string) error {
+	err := p.mount.Together(ctx, "rename node "+old+" to "+p.node, func(tree pvefs.Tree) error {
 		in := p
 		in.mount, done = tree, nil
-		if tree != p.mount { // nothing is done before the commit
+		if tree.Dir() != p.mount.Dir() { // nothing is done before the commit
 			in.say = func(format string, args ...any) { done = append(done, fmt.Sprintf(format, args...)) }
 		}
 		if err := in.moveNode(old); err != nil {
@@ -128,11 +127,11 @@ func (p mountedTree) checkTargets(old string) error {
 	if missing, err := p.missing("nodes/" + old); err != nil || missing {
 		return err
 	}
-	return fs.WalkDir(os.DirFS(p.path("nodes/"+old)), ".", func(name string, e fs.DirEntry, err error) error {
+	return fs.WalkDir(os.DirFS(p.mount.Path("nodes/"+old)), ".", func(name string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() || slices.Contains(made, name) {
 			return err
 		}
-		target := p.path("nodes/" + p.node + "/" + name)
+		target := p.mount.Path("nodes/" + p.node + "/" + name)
 		if _, err := os.Lstat(target); err == nil {
 			return fmt.Errorf("%s: already exists; remove it, or choose another name", target)
 		}
@@ -143,11 +142,11 @@ func (p mountedTree) checkTargets(old string) error {
 // moveNode moves all files that a node has in the tree to its new name.
 func (p mountedTree) moveNode(old string) error {
 	for _, dir := range layout.Skeleton(p.node) {
-		if err := os.MkdirAll(p.path(dir), 0o755); err != nil {
+		if err := p.mount.MkdirAll(dir); err != nil {
 			return err
 		}
 	}
-	from, to := p.path("nodes/"+old), p.path("nodes/"+p.node)
+	from, to := p.mount.Path("nodes/"+old), "nodes/"+p.node
 	if missing, err := p.missing("nodes/" + old); err != nil || missing {
 		return err // it has moved before, or the node has never run
 	}
@@ -158,17 +157,17 @@ func (p mountedTree) moveNode(old string) error {
 		target := to + strings.TrimPrefix(path, from)
 		switch {
 		case e.IsDir():
-			return os.MkdirAll(target, 0o755)
+			return p.mount.MkdirAll(target)
 		case filepath.Dir(path) == from && slices.Contains(made, e.Name()):
 			return os.Remove(path)
 		}
-		if _, err := os.Lstat(target); err == nil {
-			return fmt.Errorf("%s: already exists", target)
+		if _, err := os.Lstat(p.mount.Path(target)); err == nil {
+			return fmt.Errorf("%s: already exists", p.mount.Path(target))
 		}
 		if layoutGuest(path, p.mount) {
-			p.say("moved %s", strings.TrimPrefix(target, p.mount+"/"))
+			p.say("moved %s", strings.TrimPrefix(p.mount.Path(target), p.mount.Dir()+"/"))
 		}
-		return os.Rename(path, target)
+		return os.Rename(path, p.mount.Path(target))
 	})
 }
 
@@ -182,7 +181,7 @@ func (p mountedTree) removeNodeDirs(ctx context.Context, old string) error {
 		return err
 	}
 	var dirs []string
-	if err := filepath.WalkDir(p.path("nodes/"+old), func(path string, e fs.DirEntry, err error) error {
+	if err := filepath.WalkDir(p.mount.Path("nodes/"+old), func(path string, e fs.DirEntry, err error) error {
 		if err == nil && e.IsDir() {
 			dirs = append(dirs, path)
 		}
@@ -204,8 +203,8 @@ func (p mountedTree) removeNodeDirs(ctx context.Context, old string) error {
 	return nil
 }
 
-func layoutGuest(path, mount string) bool {
-	_, ok := layout.GuestOf(strings.TrimPrefix(path, mount+"/"))
+func layoutGuest(path string, mount pvefs.Tree) bool {
+	_, ok := layout.GuestOf(strings.TrimPrefix(path, mount.Dir()+"/"))
 	return ok
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"etcpve/cfs/cluster"
 	"etcpve/cfs/control"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // standIn answers as a daemon would, and returns where.
@@ -132,7 +133,7 @@ func TestHighAvailabilityLooksAwayFromANodeThatIsRenamed(t *testing.T) {
 		"priv/other":                    "",
 		"ha/resources.cfg":              "vm: 100\n\nvm: 101\n\tstate stopped\n\nvm: 102\n\tstate started\n",
 	})
-	p := mountedTree{mount: mount, node: "web3", say: func(string, ...any) {}}
+	p := mountedTree{mount: pvefs.At(mount), node: "web3", say: func(string, ...any) {}}
 	ignoring := make(chan string, 1)
 	go func() {
 		defer close(ignoring)
@@ -157,13 +158,13 @@ func TestHighAvailabilityLooksAwayFromANodeThatIsRenamed(t *testing.T) {
 
 	// The run ends here, and the next one finds a file in its way.
 	socket := standIn(t, map[string]control.Verb{"rename": func(context.Context, json.RawMessage) (any, error) { return nil, nil }})
-	if err := os.CopyFS(p.path("nodes/web3"), os.DirFS(p.path("nodes/n3"))); err != nil {
+	if err := os.CopyFS(p.mount.Path("nodes/web3"), os.DirFS(p.mount.Path("nodes/n3"))); err != nil {
 		t.Fatal(err)
 	}
 	if out, code := pvecm(t, "", "rename", "n3", "web3", "--mount", mount, "--socket", socket); code == 0 || !strings.Contains(out, "100.conf: already exists; remove it") {
 		t.Errorf("%d: %s", code, out)
 	}
-	if err := os.RemoveAll(p.path("nodes/web3")); err != nil {
+	if err := os.RemoveAll(p.mount.Path("nodes/web3")); err != nil {
 		t.Fatal(err)
 	}
 	out, code := pvecm(t, "", "rename", "n3", "web3", "--mount", mount, "--socket", socket)
@@ -179,7 +180,7 @@ func TestOnlyWhatWasMadeAgainUnderAFormerNameIsRemoved(t *testing.T) {
 	for other, stays := range map[string]bool{"nodes/old/pve-ssl.pem": false, "nodes/old/lxc/100.conf": true, "corosync.conf": true, pausedFile("old"): true} {
 		files := map[string]string{pausedFile("old"): "", "nodes/old/lrm_status": "{}", "nodes/never/lrm_status": "{}"}
 		files[other] = "text"
-		p := mountedTree{mount: plant(t, files), node: "new"}
+		p := mountedTree{mount: pvefs.At(plant(t, files)), node: "new"}
 		err := p.removeFormerNames()
 		isOldGone, _ := p.missing("nodes/old/lrm_status")
 		isOtherGone, _ := p.missing("nodes/never")

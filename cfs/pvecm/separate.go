@@ -7,7 +7,6 @@ import (
 	"io"
 	"io/fs"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
@@ -15,7 +14,7 @@ import (
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 const sharedStorageWarning = `warning: this node still has the storages of its former cluster. Two clusters
@@ -87,7 +86,7 @@ func (p mountedTree) finishSeparation(d *daemon) error {
 func (p mountedTree) revokeTicketKey(ctx context.Context) error {
 	var earlier []kept.Secret
 	for _, file := range kept.TicketKeyFiles {
-		content, err := view.Dir(p.mount).Text(file)
+		content, err := view.Of(p.mount).Text(file)
 		if err != nil {
 			return err
 		}
@@ -100,10 +99,10 @@ func (p mountedTree) revokeTicketKey(ctx context.Context) error {
 		if err := p.remove("authkey.pub.old"); err != nil {
 			return err
 		}
-		if err := os.MkdirAll(p.path(kept.Dir), 0o700); err != nil {
+		if err := p.mount.MkdirAll(kept.Dir); err != nil {
 			return err
 		}
-		return draft.Edit(ctx, p.path(kept.RevokedFile), 0o600, func(content string) (string, error) {
+		return p.mount.Edit(ctx, kept.RevokedFile, func(content string) (string, error) {
 			return kept.EditRevocations(content, func(r *kept.Revocations) { r.Revoke(earlier, nil) })
 		})
 	})
@@ -111,15 +110,15 @@ func (p mountedTree) revokeTicketKey(ctx context.Context) error {
 
 // remove removes a file if it exists.
 func (p mountedTree) remove(name string) error {
-	if err := os.Remove(p.path(name)); !errors.Is(err, fs.ErrNotExist) {
+	if err := p.mount.Remove(name); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
 }
 
 // guestsLeftOn returns a note about the guests of a removed node, or "" if it has none.
-func guestsLeftOn(mount, node string) string {
-	guests, _ := view.Dir(mount).Guests() // the node is removed in any case
+func guestsLeftOn(mount pvefs.Tree, node string) string {
+	guests, _ := view.Of(mount).Guests() // the node is removed in any case
 	var vmids []string
 	for _, g := range guests {
 		if g.Node == node {

@@ -3,16 +3,15 @@ package pvecm
 import (
 	"bufio"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
 	"os/exec"
-	"path/filepath"
 
 	"etcpve/cfs/cli"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // mtunnel is the far end of a migration: it says by which address this node is
@@ -36,7 +35,7 @@ func mtunnel(ctx context.Context, c *cli.Call) error {
 	case len(c.Rest) > 0:
 		return errors.New("mtunnel: a command needs --run-command")
 	}
-	quorate, err := isQuorate(or(c, "mount", defaultMount))
+	quorate, err := isQuorate(pvefs.At(or(c, "mount", defaultMount)))
 	if err != nil {
 		return err
 	}
@@ -100,14 +99,7 @@ func addressIn(network netip.Prefix) (found netip.Addr, err error) {
 }
 
 // isQuorate reads .members; a standalone node is its own majority.
-func isQuorate(mount string) (bool, error) {
-	text, err := os.ReadFile(filepath.Join(mount, ".members"))
-	if err != nil {
-		return false, err
-	}
-	var members struct{ Cluster *struct{ Quorate int } }
-	if err := json.Unmarshal(text, &members); err != nil {
-		return false, err
-	}
-	return members.Cluster == nil || members.Cluster.Quorate == 1, nil
+func isQuorate(mount pvefs.Tree) (bool, error) {
+	m, err := view.Of(mount).Members()
+	return err == nil && (!m.Cluster || m.Quorate), err
 }

@@ -11,7 +11,6 @@ import (
 	"io/fs"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -21,7 +20,7 @@ import (
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/join"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // rsaBits is the size of the keys that sign tickets: what other tools expect.
@@ -32,15 +31,16 @@ const renewedWithin = 10 * time.Second
 
 // mountedTree is a node's view of a mounted tree.
 type mountedTree struct {
-	mount, node string
-	now         time.Time
-	renew       bool         // the certificate, in any case
-	addresses   []netip.Addr // the certificate is renewed if it lacks one
-	say         func(format string, args ...any)
+	mount     pvefs.Tree
+	node      string
+	now       time.Time
+	renew     bool         // the certificate, in any case
+	addresses []netip.Addr // the certificate is renewed if it lacks one
+	say       func(format string, args ...any)
 }
 
 func updatecerts(_ context.Context, c *cli.Call) error {
-	p := mountedTree{mount: or(c, "mount", defaultMount), node: c.Value("node"), now: time.Now(), renew: c.Bool("force"), say: func(format string, args ...any) {
+	p := mountedTree{mount: pvefs.At(or(c, "mount", defaultMount)), node: c.Value("node"), now: time.Now(), renew: c.Bool("force"), say: func(format string, args ...any) {
 		if !c.Bool("silent") {
 			fmt.Fprintf(c.Out, format+"\n", args...)
 		}
@@ -78,7 +78,7 @@ const (
 func (p mountedTree) lacksAuthority() bool {
 	noCert, _ := p.missing(authorityFile)
 	noKey, _ := p.missing(authorityKey)
-	_, noPriv := os.Stat(p.path("priv"))
+	_, noPriv := p.mount.Stat("priv")
 	quorate, _ := isQuorate(p.mount)
 	return noCert && noKey && noPriv == nil && quorate
 }
@@ -104,8 +104,8 @@ func (p mountedTree) own(d *daemon) error {
 
 // complete makes what is missing of a node in the tree.
 func complete(p mountedTree) error {
-	if _, err := os.Stat(p.path(".version")); err != nil {
-		return fmt.Errorf("%s: pmxcfs is not mounted there: %w", p.mount, err)
+	if _, err := p.mount.Stat(".version"); err != nil {
+		return fmt.Errorf("%s: pmxcfs is not mounted there: %w", p.mount.Dir(), err)
 	}
 	for _, step := range []func() error{p.directories, p.clusterID, p.ticketKeys, p.certificates, p.hostKeys, p.removeFormerNames} {
 		if err := step(); err != nil {
@@ -115,12 +115,10 @@ func complete(p mountedTree) error {
 	return nil
 }
 
-func (p mountedTree) path(name string) string { return filepath.Join(p.mount, name) }
-
 // directories makes what is missing of the node's skeleton.
 func (p mountedTree) directories() error {
 	for _, dir := range layout.Skeleton(p.node) {
-		switch err := os.Mkdir(p.path(dir), 0o755); {
+		switch err := p.mount.Mkdir(dir); {
 		case err == nil:
 			p.say("made %s", dir)
 		case !errors.Is(err, fs.ErrExist):
@@ -132,7 +130,7 @@ func (p mountedTree) directories() error {
 
 // clusterID gives a cluster without a valid identifier a new one.
 func (p mountedTree) clusterID() error {
-	tree := view.Dir(p.mount)
+	tree := view.Of(p.mount)
 	id, err := tree.ClusterID()
 	if err != nil {
 		return err
@@ -196,7 +194,7 @@ func (p mountedTree) certificates() error {
 		return err
 	}
 	certName, keyName := "nodes/"+p.node+"/pve-ssl.pem", "nodes/"+p.node+"/pve-ssl.key"
-	text, err := os.ReadFile(p.path(certName))
+	text, err := p.mount.ReadFile(certName)
 	old, unreadable := join.ParseCertificate(text)
 	if keyMissing, e := p.missing(keyName); err == nil && unreadable == nil && e == nil && !keyMissing && !p.renew {
 		switch {
@@ -249,15 +247,15 @@ func (p mountedTree) hostKeys() error {
 		return errors.Join(fmt.Errorf("%s: the file contains no public key", hostKey), err)
 	}
 	name, line := "nodes/"+p.node+"/ssh_known_hosts", p.node+" "+fields[0]+" "+fields[1]+"\n"
-	if old, err := os.ReadFile(p.path(name)); err == nil && string(old) == line {
+	if old, err := p.mount.ReadFile(name); err == nil && string(old) == line {
 		return nil
 	}
 	return p.save(name, []byte(line))
 }
 
 func (p mountedTree) authority() (*join.Authority, error) {
-	cert, certErr := os.ReadFile(p.path(authorityFile))
-	key, keyErr := os.ReadFile(p.path(authorityKey))
+	cert, certErr := p.mount.ReadFile(authorityFile)
+	key, keyErr := p.mount.ReadFile(authorityKey)
 	if certErr == nil && keyErr == nil {
 		return join.LoadAuthority(cert, key)
 	}
@@ -283,7 +281,7 @@ func (p mountedTree) authority() (*join.Authority, error) {
 }
 
 func (p mountedTree) missing(name string) (bool, error) {
-	_, err := os.Stat(p.path(name))
+	_, err := p.mount.Stat(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return true, nil
 	}
@@ -292,7 +290,7 @@ func (p mountedTree) missing(name string) (bool, error) {
 
 // save writes a file in one commit.
 func (p mountedTree) save(name string, content []byte) error {
-	if err := draft.Save(p.path(name), content, 0o640); err != nil {
+	if err := p.mount.Save(name, content); err != nil {
 		return err
 	}
 	p.say("wrote %s", name)

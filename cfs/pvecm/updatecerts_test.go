@@ -7,18 +7,19 @@ import (
 	"time"
 
 	"etcpve/cfs/join"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestACertificateFollowsTheAddressesOnRequest(t *testing.T) {
 	const name = "nodes/n1/pve-ssl.pem"
-	p := mountedTree{mount: plant(t, map[string]string{name: "", "priv/other": ""}), node: "n1", now: time.Now(), say: t.Logf}
+	p := mountedTree{mount: pvefs.At(plant(t, map[string]string{name: "", "priv/other": ""})), node: "n1", now: time.Now(), say: t.Logf}
 	update := func(addresses []netip.Addr) (certificate, key string) {
 		t.Helper()
 		p.addresses = addresses
 		if err := p.certificates(); err != nil {
 			t.Fatal(err)
 		}
-		text, _ := os.ReadFile(p.path(name))
+		text, _ := os.ReadFile(p.mount.Path(name))
 		parsed, err := join.ParseCertificate(text)
 		if err != nil {
 			t.Fatal(err)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -12,8 +11,7 @@ import (
 	"etcpve/agents/access"
 	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/user"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // absenteeLife is how long an absentee without entries is remembered.
@@ -39,9 +37,9 @@ type rollCall struct {
 func (a Accounts) newRollCall(s Sync, l access.Listing, content string, log Log) (*rollCall, error) {
 	all, e1 := access.ReadIdentities(a.Tree)
 	records, e2 := a.records()
-	factorsText, e3 := treefile.ReadFile(filepath.Join(a.Tree, user.FactorFile))
+	factorsText, e3 := a.Tree.ReadFile(user.FactorFile)
 	factors, e4 := user.ParseFactors(string(factorsText))
-	if err := cmp.Or(e1, e2, draft.IgnoreMissing(e3), e4); err != nil {
+	if err := cmp.Or(e1, e2, pvefs.IgnoreMissing(e3), e4); err != nil {
 		return nil, err
 	}
 	r := &rollCall{RealmIdentities: all.Realm(s.Realm.ID), sync: s, log: log, before: user.Parse(content), factors: factors, void: map[kept.Object][]kept.Entry{}}
@@ -172,7 +170,7 @@ func (a Accounts) saveRollCall(ctx context.Context, r *rollCall) error {
 }
 
 func (a Accounts) restoreFactors(ctx context.Context, returned []access.Absentee) error {
-	return draft.Edit(draft.WithoutChecks(ctx), filepath.Join(a.Tree, user.FactorFile), 0o600, func(text string) (string, error) {
+	return a.Tree.Edit(pvefs.WithoutChecks(ctx), user.FactorFile, func(text string) (string, error) {
 		return user.EditFactors(text, func(f user.Factors) (isChanged bool, err error) {
 			for _, one := range returned {
 				if name := one.Object.Name(); one.Factors != "" && len(f.Of(name)) == 0 {

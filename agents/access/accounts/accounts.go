@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"path/filepath"
 	"strconv"
 
 	"etcpve/agents/access"
@@ -17,12 +16,11 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Accounts are those of a tree.
-type Accounts struct{ Tree string }
+type Accounts struct{ Tree pvefs.Tree }
 
 // Settings are what is asked for, by the names that the API and the command line
 // give it. What is absent stays as it is.
@@ -63,11 +61,10 @@ func (a Accounts) edit(ctx context.Context, what string, change func(*user.Confi
 
 // editOrRevoke is edit for a change that may revoke access, which must work in a full file too.
 func (a Accounts) editOrRevoke(ctx context.Context, what string, revokes bool, change func(*user.Config) error) error {
-	path := filepath.Join(a.Tree, user.File)
 	err := a.save(ctx, user.File, func(before string) (string, error) {
 		after, err := user.Edit(before, change)
 		if err == nil && len(after) > layout.MaxFile { // only root gets room at the cost of others' comments
-			err = draft.Check(ctx, path, []byte(before), []byte(after))
+			err = a.Tree.Check(ctx, user.File, []byte(before), []byte(after))
 		}
 		if err != nil {
 			return "", err
@@ -83,11 +80,10 @@ func (a Accounts) editOrRevoke(ctx context.Context, what string, revokes bool, c
 // factors changes the second factors of users, if there are any. The file is
 // written if change says that it did something.
 func (a Accounts) factors(ctx context.Context, change func(user.Factors) bool) error {
-	path := filepath.Join(a.Tree, user.FactorFile)
-	if _, err := treefile.Stat(path); errors.Is(err, fs.ErrNotExist) {
+	if _, err := a.Tree.Stat(user.FactorFile); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	return draft.Edit(ctx, path, 0o600, func(text string) (string, error) {
+	return a.Tree.Edit(ctx, user.FactorFile, func(text string) (string, error) {
 		return user.EditFactors(text, func(f user.Factors) (bool, error) { return change(f), nil })
 	})
 }

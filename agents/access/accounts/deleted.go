@@ -5,21 +5,19 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"path/filepath"
 	"slices"
 
 	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/user"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // save changes user.cfg or domains.cfg. The file system takes an old version of either for an
 // undo, and adding a deleted user again can give just those bytes. So what a change adds is
 // declared new first.
 func (a Accounts) save(ctx context.Context, file string, change func(before string) (string, error)) error {
-	path, asked := filepath.Join(a.Tree, file), map[kept.Entry]bool{}
-	err := draft.Edit(ctx, path, 0o640, func(before string) (string, error) {
+	path, asked := file, map[kept.Entry]bool{}
+	err := a.Tree.Edit(ctx, path, func(before string) (string, error) {
 		records, err := a.records()
 		if err != nil {
 			return "", err
@@ -65,9 +63,9 @@ func staleEntries(r *kept.Records, content string) map[kept.Entry]bool {
 
 // declareNew makes sure that no object which a change adds is taken for a deleted one.
 func (a Accounts) declareNew(ctx context.Context, file, before, after string) error {
-	if _, err := treefile.Stat(filepath.Join(a.Tree, kept.Removed.Path(file))); err == nil && before == "" {
+	if _, err := a.Tree.Stat(kept.Removed.Path(file)); err == nil && before == "" {
 		// The file was removed a moment ago. An empty one confirms that its objects are gone.
-		if err := draft.SaveOver(filepath.Join(a.Tree, file), nil, nil, 0o640); err != nil && !errors.Is(err, draft.ErrChanged) {
+		if err := a.Tree.SaveOver(file, nil, nil); err != nil && !errors.Is(err, pvefs.ErrChanged) {
 			return err
 		}
 	}
@@ -89,7 +87,7 @@ func (a Accounts) revokeDangling(ctx context.Context, path string, s Settings, n
 	for _, group := range s.list("groups") {
 		holders = append(holders, "@"+group)
 	}
-	return draft.Edit(ctx, filepath.Join(a.Tree, user.File), 0o640, func(before string) (string, error) {
+	return a.Tree.Edit(ctx, user.File, func(before string) (string, error) {
 		entries, drop := kept.Entries(before), map[kept.Entry]bool{}
 		for _, who := range holders {
 			for _, role := range s.list("roles") {
@@ -111,7 +109,7 @@ func (a Accounts) revokeDangling(ctx context.Context, path string, s Settings, n
 var errNoEntry = errors.New("no such ACL entry")
 
 func (a Accounts) records() (*kept.Records, error) {
-	content, err := treefile.ReadFile(filepath.Join(a.Tree, kept.AccessFile))
+	content, err := a.Tree.ReadFile(kept.AccessFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -121,8 +119,8 @@ func (a Accounts) records() (*kept.Records, error) {
 // editRecords changes the records of deleted objects, if there are any. They are the file
 // system's own, so they count against no user's limits.
 func (a Accounts) editRecords(ctx context.Context, change func(*kept.Records)) error {
-	ctx = draft.WithoutChecks(ctx)
-	return draft.Edit(ctx, filepath.Join(a.Tree, kept.AccessFile), 0o600, func(old []byte) ([]byte, error) {
+	ctx = pvefs.WithoutChecks(ctx)
+	return a.Tree.Edit(ctx, kept.AccessFile, func(old []byte) ([]byte, error) {
 		r, err := kept.ParseRecords(old)
 		if err != nil || len(bytes.TrimSpace(old)) == 0 {
 			return old, err

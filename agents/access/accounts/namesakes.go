@@ -6,14 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 
 	"etcpve/agents/access"
 	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/user"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // findNamesakes returns the users and groups of user.cfg whose names the directory lists with other UUIDs than the recorded ones.
@@ -82,8 +80,8 @@ func (r *rollCall) reportBlocks() {
 // ConfirmNamesakes gives names of user.cfg, with their permissions, to the entries that a directory
 // lists under them now, and returns them. The settings are users and groups, or all.
 func (a Accounts) ConfirmNamesakes(ctx context.Context, realm access.RealmConfig, l access.Listing, s Settings) (confirmed []kept.Object, _ error) {
-	content, err := treefile.ReadFile(filepath.Join(a.Tree, user.File))
-	if err := draft.IgnoreMissing(err); err != nil {
+	content, err := a.Tree.ReadFile(user.File)
+	if err := pvefs.IgnoreMissing(err); err != nil {
 		return nil, err
 	}
 	listed, isAll := read(realm, l, user.Parse(string(content)).Users), false

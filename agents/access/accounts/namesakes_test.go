@@ -3,13 +3,12 @@ package accounts
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"etcpve/agents/access"
 	"etcpve/cfs/format/user"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // listingOf has the users ann and bob, and a group staff for each "UUID member".
@@ -25,10 +24,10 @@ func listingOf(groups ...string) (l access.Listing) {
 }
 
 func TestANamesakeGroupGrantsNothingAndStillRestricts(t *testing.T) {
-	a, s := Accounts{Tree: t.TempDir()}, syncOf(t, nil)
+	a, s := Accounts{Tree: pvefs.At(t.TempDir())}, syncOf(t, nil)
 	const users = "user:ann@corp:1:0:\nuser:bob@corp:1:0:\ngroup:staff-corp:\nacl:1:/vms:ann@corp,bob@corp:PVEAuditor:\n" +
 		"acl:1:/vms/100:@staff-corp:NoAccess:\nacl:1:/nodes:@staff-corp:PVEAuditor:\n"
-	if err := draft.Save(filepath.Join(a.Tree, user.File), []byte(users), 0o600); err != nil {
+	if err := a.Tree.Save(user.File, []byte(users)); err != nil {
 		t.Fatal(err)
 	}
 	for _, step := range []struct {
@@ -69,10 +68,10 @@ func TestANamesakeGroupGrantsNothingAndStillRestricts(t *testing.T) {
 }
 
 func TestDamagedIdentitiesShutOutOnlyTheUsersOfOtherServers(t *testing.T) {
-	a := Accounts{Tree: t.TempDir()}
+	a := Accounts{Tree: pvefs.At(t.TempDir())}
 	err := a.Sync(t.Context(), syncOf(t, nil), listingOf(), Log{t.Logf, t.Errorf})
 	if err == nil {
-		err = os.WriteFile(filepath.Join(a.Tree, "priv/realm-identities"), []byte("{"), 0o600)
+		err = os.WriteFile(a.Tree.Path("priv/realm-identities"), []byte("{"), 0o600)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -85,7 +84,7 @@ func TestDamagedIdentitiesShutOutOnlyTheUsersOfOtherServers(t *testing.T) {
 }
 
 func TestDeletedNamesAreForgottenOnlyForRoom(t *testing.T) {
-	a := Accounts{Tree: t.TempDir()}
+	a := Accounts{Tree: pvefs.At(t.TempDir())}
 	if err := a.Sync(t.Context(), syncOf(t, nil), listingOf(), Log{t.Logf, t.Errorf}); err != nil {
 		t.Fatal(err)
 	}

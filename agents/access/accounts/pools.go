@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
-	"path/filepath"
 	"strconv"
 
 	"etcpve/agents/guest/guestkit"
@@ -17,7 +16,6 @@ import (
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/treefile"
 )
 
 // AddPool adds a pool. One that is nested needs the one around it.
@@ -109,7 +107,7 @@ func (a Accounts) checkNetworks(added []string) error {
 	if len(added) == 0 {
 		return nil
 	}
-	v := view.Dir(a.Tree)
+	v := view.Of(a.Tree)
 	if !v.AllAnnounce(members.ProtocolPVE93) { // an older node would leave the member of a VNet that it deletes
 		return errors.New("networks can join a pool once all online nodes are upgraded")
 	}
@@ -162,7 +160,7 @@ func (a Accounts) DeletePool(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	text, err := treefile.ReadFile(filepath.Join(a.Tree, "storage.cfg"))
+	text, err := a.Tree.ReadFile("storage.cfg")
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,8 +15,7 @@ import (
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // always are the realms that exist without being written down, each of the type
@@ -132,13 +130,13 @@ func configure(d *section.Document, id string, s Settings) error {
 // keepRealmPassword keeps the password by which a directory is asked, or removes
 // it if it is "".
 func (a Accounts) keepRealmPassword(id, password string) error {
-	path := filepath.Join(a.Tree, "priv/realm", id+".pw")
+	path := filepath.Join("priv/realm", id+".pw")
 	if password == "" {
-		older := filepath.Join(a.Tree, "priv/ldap", id+".pw") // which counts where the other is missing
-		return errors.Join(draft.IgnoreMissing(treefile.Remove(older)), draft.IgnoreMissing(treefile.Remove(path)))
+		older := filepath.Join("priv/ldap", id+".pw") // which counts where the other is missing
+		return errors.Join(pvefs.IgnoreMissing(a.Tree.Remove(older)), pvefs.IgnoreMissing(a.Tree.Remove(path)))
 	}
-	if err := treefile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+	if err := a.Tree.MkdirAll(filepath.Dir(path)); err != nil {
 		return err
 	}
-	return os.WriteFile(path, []byte(password+"\n"), 0o600)
+	return a.Tree.Save(path, []byte(password+"\n"))
 }

@@ -8,13 +8,14 @@ import (
 
 	"etcpve/agents/access"
 	"etcpve/cfs/format/user"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // changed returns user.cfg after a change, and the change's error.
 func changed(t *testing.T, content string, change func(Accounts) error) (string, error) {
 	t.Helper()
-	a := Accounts{Tree: t.TempDir()}
-	path := filepath.Join(a.Tree, user.File)
+	a := Accounts{Tree: pvefs.At(t.TempDir())}
+	path := a.Tree.Path(user.File)
 	if err := os.WriteFile(path, []byte(content), 0o640); err != nil {
 		t.Fatal(err)
 	}
@@ -73,8 +74,8 @@ func TestAVanishedUserLosesAllButNoAccess(t *testing.T) {
 }
 
 func TestARefusedChangeOfARealmKeepsItsPassword(t *testing.T) {
-	a := Accounts{Tree: t.TempDir()}
-	if err := os.MkdirAll(filepath.Join(a.Tree, "priv/lock"), 0o700); err != nil {
+	a := Accounts{Tree: pvefs.At(t.TempDir())}
+	if err := os.MkdirAll(a.Tree.Path("priv/lock"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	if err := a.AddRealm(t.Context(), "corp", Settings{"type": "ldap", "server1": "ldap", "base_dn": "dc=x", "user_attr": "uid", "password": "right"}); err != nil {
@@ -92,7 +93,7 @@ func TestARefusedChangeOfARealmKeepsItsPassword(t *testing.T) {
 		{Settings{"delete": "password"}, false, ""},
 	} {
 		err := a.ModifyRealm(t.Context(), "corp", c.Settings)
-		got, _ := os.ReadFile(filepath.Join(a.Tree, "priv/realm/corp.pw"))
+		got, _ := os.ReadFile(a.Tree.Path("priv/realm/corp.pw"))
 		if (err != nil) != c.isRefused || string(got) != c.want {
 			t.Errorf("%v: error %v and the password %q, want %q", c.Settings, err, got, c.want)
 		}
@@ -168,8 +169,8 @@ func TestAnEntryAboveItsRoleIsRevoked(t *testing.T) {
 }
 
 func TestDeletingABindPasswordRemovesItFromTheOlderPlace(t *testing.T) {
-	a := Accounts{Tree: t.TempDir()}
-	older := filepath.Join(a.Tree, "priv/ldap/corp.pw")
+	a := Accounts{Tree: pvefs.At(t.TempDir())}
+	older := a.Tree.Path("priv/ldap/corp.pw")
 	if err := os.MkdirAll(filepath.Dir(older), 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -5,13 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 
 	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
 )
 
 // RestoreSecrets gives a token, or a user and the user's tokens, the secrets that an edit of user.cfg
@@ -23,7 +21,7 @@ func (a Accounts) RestoreSecrets(ctx context.Context, id, from string) (restored
 		return nil, err
 	}
 	vault := kept.NewVault(func(file string) string {
-		content, failure := view.Dir(a.Tree).Text(file)
+		content, failure := view.Of(a.Tree).Text(file)
 		err = errors.Join(err, failure)
 		return content
 	})
@@ -63,7 +61,7 @@ func (a Accounts) DiscardSecrets(ctx context.Context, id string) error {
 
 // accountsOf returns the token with an ID, or the user followed by the user's tokens.
 func (a Accounts) accountsOf(id string) ([]kept.Object, error) {
-	content, err := view.Dir(a.Tree).Text(user.File)
+	content, err := view.Of(a.Tree).Text(user.File)
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +76,7 @@ func (a Accounts) accountsOf(id string) ([]kept.Object, error) {
 }
 
 func (a Accounts) addSecret(ctx context.Context, s kept.Secret) error {
-	return draft.Edit(ctx, filepath.Join(a.Tree, s.File), 0o600, func(content string) (string, error) {
+	return a.Tree.Edit(ctx, s.File, func(content string) (string, error) {
 		if kept.SecretsIn(s.File, content)[s.Owner] != "" {
 			return content, nil
 		}

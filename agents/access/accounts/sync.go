@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -15,7 +14,6 @@ import (
 	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
 )
 
 // A Sync brings users and groups of a directory into user.cfg.
@@ -326,7 +324,7 @@ func (a Accounts) forget(ctx context.Context, gone map[string]bool) error {
 		}
 		return changed
 	})
-	return errors.Join(err, draft.Edit(ctx, filepath.Join(a.Tree, user.TokenFile), 0o600, func(text string) (string, error) {
+	return errors.Join(err, a.Tree.Edit(ctx, user.TokenFile, func(text string) (string, error) {
 		return user.ForgetSecrets(text, gone), nil
 	}))
 }

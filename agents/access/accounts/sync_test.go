@@ -13,6 +13,7 @@ import (
 
 	"etcpve/agents/access"
 	"etcpve/cfs/format/user"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/golden"
 )
 
@@ -150,13 +151,13 @@ func syncOf(t *testing.T, settings Settings) Sync {
 
 // TestManyUsersAreQuick brings as many users as the file can have, twice, and has one go.
 func TestManyUsersAreQuick(t *testing.T) {
-	a, l := Accounts{Tree: t.TempDir()}, directory(10000)
+	a, l := Accounts{Tree: pvefs.At(t.TempDir())}, directory(10000)
 	for i := range 3 {
 		begun, lines := time.Now(), 0
 		if err := a.Sync(t.Context(), syncOf(t, Settings{"remove-vanished": "entry"}), l, Log{func(string, ...any) { lines++ }, t.Errorf}); err != nil {
 			t.Fatal(err)
 		}
-		info, err := os.Stat(filepath.Join(a.Tree, user.File))
+		info, err := os.Stat(a.Tree.Path(user.File))
 		if err != nil {
 			t.Fatal(err)
 		}

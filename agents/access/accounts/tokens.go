@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"time"
 	"uuid"
 
@@ -13,7 +12,6 @@ import (
 	"etcpve/cfs/format/rules/tokenpolicy"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
 )
 
 // An absentToken is a token that does not exist. Clients know it by the first words of the error.
@@ -48,7 +46,7 @@ func (a Accounts) AddToken(ctx context.Context, id access.Caller, s Settings) (s
 }
 
 func (a Accounts) tokenPolicy() (tokenpolicy.Policy, error) {
-	options, err := view.Dir(a.Tree).Datacenter()
+	options, err := view.Of(a.Tree).Datacenter()
 	return tokenpolicy.Of(options), err
 }
 
@@ -139,7 +137,7 @@ func (a Accounts) token(ctx context.Context, what string, id access.Caller, revo
 
 // keepSecret writes the secret of a token, or removes it if it is "".
 func (a Accounts) keepSecret(ctx context.Context, id access.Caller, secret string) error {
-	return draft.Edit(ctx, filepath.Join(a.Tree, user.TokenFile), 0o600, func(text string) (string, error) {
+	return a.Tree.Edit(ctx, user.TokenFile, func(text string) (string, error) {
 		return user.SetSecret(text, id.String(), secret), nil
 	})
 }

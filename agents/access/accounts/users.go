@@ -10,7 +10,7 @@ import (
 	"etcpve/agents/access"
 	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/user"
-	"etcpve/cfs/layout/txdir"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // AddUser adds a user.
@@ -97,7 +97,7 @@ var ErrNoUser = errors.New("no such user")
 // which is the realm's. The mount removes the user's secrets in the same commit.
 func (a Accounts) DeleteUser(ctx context.Context, name string) error {
 	var tokens []string
-	err := txdir.Together(ctx, a.Tree, "delete user "+name, func(tree string) error {
+	err := a.Tree.Together(ctx, "delete user "+name, func(tree pvefs.Tree) error {
 		return Accounts{Tree: tree}.edit(ctx, "delete user", func(c *user.Config) error {
 			u := c.Users[name]
 			if u == nil {

@@ -10,15 +10,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"etcpve/agents/access"
 	"etcpve/cfs/format/user"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // RunDir is where a node keeps how often somebody failed, until it is started again.
@@ -33,12 +31,13 @@ const (
 
 // A Keeper knows the second factors of a tree.
 type Keeper struct {
-	Tree, Run string
-	now       func() time.Time
+	Tree pvefs.Tree
+	Run  string
+	now  func() time.Time
 }
 
 // NewKeeper returns the keeper of a tree. The directory run is made when it is needed.
-func NewKeeper(tree, run string) Keeper { return Keeper{tree, run, time.Now} }
+func NewKeeper(tree pvefs.Tree, run string) Keeper { return Keeper{tree, run, time.Now} }
 
 // ErrMissing says that a realm wants a factor that a user has not.
 var ErrMissing = errors.New("missing required 2nd keys")
@@ -47,7 +46,7 @@ var ErrMissing = errors.New("missing required 2nd keys")
 var errWrong = errors.New("failed 2nd factor")
 
 func (k Keeper) read() (user.Factors, error) {
-	text, err := treefile.ReadFile(filepath.Join(k.Tree, user.FactorFile))
+	text, err := k.Tree.ReadFile(user.FactorFile)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return user.Factors{}, err
 	}
@@ -56,7 +55,7 @@ func (k Keeper) read() (user.Factors, error) {
 
 // edit changes the file if change says that it did something. It may be asked again.
 func (k Keeper) edit(ctx context.Context, change func(user.Factors) (bool, error)) error {
-	return draft.Edit(ctx, filepath.Join(k.Tree, user.FactorFile), 0o600, func(text string) (string, error) {
+	return k.Tree.Edit(ctx, user.FactorFile, func(text string) (string, error) {
 		return user.EditFactors(text, change)
 	})
 }

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/url"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -20,7 +19,6 @@ import (
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/settings"
 	"etcpve/cfs/format/user"
-	"etcpve/cfs/layout/treefile"
 )
 
 // pendingLife is how long a key may take to answer.
@@ -61,7 +59,7 @@ func keysOf(name string, factors []user.Factor) holder {
 
 // party is this cluster as keys know it: by the setting webauthn of datacenter.cfg.
 func (k Keeper) party(site string) (map[string]string, error) {
-	text, err := treefile.ReadFile(filepath.Join(k.Tree, "datacenter.cfg"))
+	text, err := k.Tree.ReadFile("datacenter.cfg")
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}

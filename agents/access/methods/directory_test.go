@@ -109,9 +109,9 @@ func TestOnlyAnInheritedRealmSendsPasswordsToAnyServer(t *testing.T) {
 		if one.isInherited {
 			c.Put(inherited.File, inherited.With("", inherited.Entry{Kind: inherited.UnverifiedRealm, Object: "corp"}))
 		}
-		list, err := view.Dir(c.Dir).Inherited()
+		list, err := view.Of(c.Mount).Inherited()
 		c.Must(err)
-		found, err := unsafedefault.InForce(view.Dir(c.Dir), list)
+		found, err := unsafedefault.InForce(view.Of(c.Mount), list)
 		c.Must(err)
 		got := one
 		got.logsIn, got.isListed = c.login().Status == 200, len(found) == 1
@@ -149,7 +149,7 @@ func TestAUserWhoLeavesTheDirectoryIsBlocked(t *testing.T) {
 	trusted := "capath " + c.server.Authority
 	c.define(directory.Port, directory.Base, trusted)
 	session := c.login()
-	secret, err := accounts.Accounts{Tree: c.Dir}.AddToken(t.Context(), access.Caller{User: "bea@corp", Token: "ci"}, nil)
+	secret, err := accounts.Accounts{Tree: c.Mount}.AddToken(t.Context(), access.Caller{User: "bea@corp", Token: "ci"}, nil)
 	c.Must(err)
 	standing := func() string {
 		token, _ := c.Ask("GET", "/api2/json/access/permissions", "Authorization: PVEAPIToken=bea@corp!ci="+secret, nil)
@@ -158,9 +158,9 @@ func TestAUserWhoLeavesTheDirectoryIsBlocked(t *testing.T) {
 	const active, blocked = "200 200", "401 401"
 	wantAfterCheck := func(when, want string) {
 		t.Helper()
-		realm, config, err := c.options.Realms.Named(c.Dir, "corp")
+		realm, config, err := c.options.Realms.Named(c.Mount, "corp")
 		c.Must(err)
-		changes, err := access.CheckUsers(t.Context(), c.Dir, realm.(access.Directory), config)
+		changes, err := access.CheckUsers(t.Context(), c.Mount, realm.(access.Directory), config)
 		if got := standing(); got != want {
 			t.Errorf("%s: her token and session get %s, want %s; the check says %q, %v", when, got, want, changes, err)
 		}
@@ -206,6 +206,6 @@ func TestAUserWhoLeavesTheDirectoryIsBlocked(t *testing.T) {
 	}
 
 	c.administer(func(conn *goldap.Conn) error { return conn.Del(goldap.NewDelRequest(beaDN, nil)) })
-	untilEnd(t, access.NewAgent(access.Options{Tree: c.Dir, Node: "n1", Realms: c.options.Realms, Log: c.options.Log}).Run)
+	untilEnd(t, access.NewAgent(access.Options{Tree: c.Mount, Node: "n1", Realms: c.options.Realms, Log: c.options.Log}).Run)
 	await.Contains(t, "the agent's check", standing, blocked)
 }

@@ -43,7 +43,7 @@ type said struct {
 func newDesk(t *testing.T) desk {
 	t.Helper()
 	tree, alarms := resttest.NewTree(t), make(chan string, 100)
-	return desk{tree, tree.Serve(Table(Options{Tree: tree.Dir, Node: "n1", Who: tree.Who, Late: 1, Realms: access.Realms{"pve": knows{}}, Log: slog.New(slog.DiscardHandler),
+	return desk{tree, tree.Serve(Table(Options{Tree: tree.Mount, Node: "n1", Who: tree.Who, Late: 1, Realms: access.Realms{"pve": knows{}}, Log: slog.New(slog.DiscardHandler),
 		Alarm: func(text string) { alarms <- text }, Failures: t.TempDir()})), alarms}
 }
 

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -29,7 +28,7 @@ func (d desk) wantLogins(times, status int, pairs ...string) {
 func TestAnOutageLocksNobodyOut(t *testing.T) {
 	system.Test(t)
 	server, tree, alarms := directory.Serve(t, people), resttest.NewTree(t), make(chan string, 100)
-	d := desk{tree, tree.Serve(Table(Options{Tree: tree.Dir, Who: tree.Who, Late: 1, Realms: access.Realms{"ldap": ldap.Realm{Tree: tree.Dir}},
+	d := desk{tree, tree.Serve(Table(Options{Tree: tree.Mount, Who: tree.Who, Late: 1, Realms: access.Realms{"ldap": ldap.Realm{Tree: tree.Mount}},
 		Log: slog.New(slog.DiscardHandler), Alarm: func(text string) { alarms <- text }})), alarms}
 	d.Put("domains.cfg", fmt.Sprintf("ldap: corp\n\tmode ldap\n\tserver1 %s\n\tport %s\n\tuser_attr uid\n\tbind_dn %s\n\tbase_dn %s\n", server.Address, directory.Port, directory.Admin, directory.Base))
 	d.Put("priv/realm/corp.pw", directory.Password+"\n")
@@ -54,7 +53,7 @@ func TestAnOutageLocksNobodyOut(t *testing.T) {
 func TestAnUnlockOnAnotherNodeLiftsALockoutOnce(t *testing.T) {
 	t.Parallel()
 	d := newDesk(t)
-	other := d.Serve(Table(Options{Tree: d.Dir, Who: d.Who, Log: slog.New(slog.DiscardHandler)}))
+	other := d.Serve(Table(Options{Tree: d.Mount, Who: d.Who, Log: slog.New(slog.DiscardHandler)}))
 	for range 2 {
 		d.wantLogins(maxPair, 401, "password=wrong")
 		d.wantLogins(1, 429, "password=right")
@@ -103,9 +102,9 @@ func TestFail2banFindsTheClient(t *testing.T) {
 		log += "Jan  2 10:00:00 n1 pvedaemon[7]: " + <-d.alarms + "\n"
 	}
 	d.Put("syslog", log)
-	d.Must(exec.Command("cp", "../../../contrib/deb/etcpve.fail2ban", "/etc/fail2ban/filter.d/common.conf", d.Dir).Run())
+	d.Must(exec.Command("cp", "../../../contrib/deb/etcpve.fail2ban", "/etc/fail2ban/filter.d/common.conf", d.Mount.Dir()).Run())
 	d.Put("etcpve.conf", d.Read("etcpve.fail2ban"))
-	out, err := exec.Command("fail2ban-regex", "--usedns=no", "--out=ip", filepath.Join(d.Dir, "syslog"), filepath.Join(d.Dir, "etcpve.conf")).CombinedOutput()
+	out, err := exec.Command("fail2ban-regex", "--usedns=no", "--out=ip", d.Mount.Path("syslog"), d.Mount.Path("etcpve.conf")).CombinedOutput()
 	if want := "127.0.0.1\n127.0.0.1\n"; err != nil || string(out) != want {
 		t.Errorf("got %q, %v; want %q from\n%s", out, err, want, log)
 	}

@@ -4,17 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 
 	"etcpve/agents/access"
 	"etcpve/agents/kit/audit"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/clusterlog"
-	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/schema"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/format/view"
 )
 
 // ticket makes a ticket for who knows a password and has the second factor, or has a ticket
@@ -85,14 +82,7 @@ func (d domain) describe(r method.Record, who access.Caller) error {
 	if rules.Check(who, "/", "Sys.Audit") != nil {
 		return nil
 	}
-	text, err := treefile.ReadFile(filepath.Join(d.Tree, ".members"))
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	known, err := members.Parse(text)
+	known, err := view.Of(d.Tree).Members()
 	r.Put("clustername", known.Name)
 	return err
 }

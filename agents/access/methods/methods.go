@@ -18,12 +18,13 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Options say where the answers come from.
 type Options struct {
-	Tree   string // the cluster file system
-	Node   string // the local node
+	Tree   pvefs.Tree // the cluster file system
+	Node   string     // the local node
 	Who    *access.Authenticator
 	Realms access.Realms // where passwords are known
 	Log    *slog.Logger

@@ -49,7 +49,7 @@ func (knows) Forget(context.Context, string) error { return nil }
 func serve(t *testing.T) (*resttest.Tree, *resttest.Server) {
 	t.Helper()
 	tree := resttest.NewTree(t)
-	return tree, tree.Serve(Table(Options{Tree: tree.Dir, Node: "n1", Who: tree.Who, Late: 1, Realms: access.Realms{"pve": knows{}}, Log: slog.New(slog.DiscardHandler)}))
+	return tree, tree.Serve(Table(Options{Tree: tree.Mount, Node: "n1", Who: tree.Who, Late: 1, Realms: access.Realms{"pve": knows{}}, Log: slog.New(slog.DiscardHandler)}))
 }
 
 func TestTicketsAreForWhoKnowsThePassword(t *testing.T) {
@@ -252,7 +252,7 @@ func (c counts) Authenticate(context.Context, string, string) error {
 func TestPasswordsAreCheckedInTurn(t *testing.T) {
 	realm := counts{now: new(atomic.Int32), most: new(atomic.Int32)}
 	tree := resttest.NewTree(t)
-	s := tree.Serve(Table(Options{Tree: tree.Dir, Node: "n1", Who: tree.Who, Late: 1, Realms: access.Realms{"pve": realm}, Log: slog.New(slog.DiscardHandler)}))
+	s := tree.Serve(Table(Options{Tree: tree.Mount, Node: "n1", Who: tree.Who, Late: 1, Realms: access.Realms{"pve": realm}, Log: slog.New(slog.DiscardHandler)}))
 	var all sync.WaitGroup
 	for i := range 4 * maxLogins {
 		all.Go(func() {
@@ -282,7 +282,7 @@ func (r countedPasswords) SetPassword(context.Context, string, string) error {
 
 func TestOnlyRootSetsALinuxPasswordWithANewUser(t *testing.T) {
 	tree, realm := resttest.NewTree(t), countedPasswords{count: new(atomic.Int32)}
-	s := tree.Serve(Table(Options{Tree: tree.Dir, Node: "n1", Who: tree.Who, Late: 1, Realms: access.Realms{"pam": realm, "pve": realm}, Log: slog.New(slog.DiscardHandler)}))
+	s := tree.Serve(Table(Options{Tree: tree.Mount, Node: "n1", Who: tree.Who, Late: 1, Realms: access.Realms{"pam": realm, "pve": realm}, Log: slog.New(slog.DiscardHandler)}))
 	tree.Put("user.cfg", "user:ann@pve:1:0:\ngroup:staff::\nacl:1:/access:ann@pve:PVEUserAdmin:\n")
 	for _, c := range []struct {
 		who, userid, password string

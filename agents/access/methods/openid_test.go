@@ -25,7 +25,7 @@ func TestUsersOfAProviderComeIn(t *testing.T) {
 	}
 	defer func() { _ = provider.Shutdown() }()
 	tree := resttest.NewTree(t)
-	d := desk{tree, tree.Serve(Table(Options{Tree: tree.Dir, Node: "n1", Who: tree.Who, Late: 1, Realms: access.Realms{"openid": openid.Realm{Tree: tree.Dir}}, Log: slog.New(slog.DiscardHandler)})), nil}
+	d := desk{tree, tree.Serve(Table(Options{Tree: tree.Mount, Node: "n1", Who: tree.Who, Late: 1, Realms: access.Realms{"openid": openid.Realm{Tree: tree.Mount}}, Log: slog.New(slog.DiscardHandler)})), nil}
 	define := func(settings string) {
 		d.Put("domains.cfg", "openid: sso\n\tissuer-url "+provider.Issuer()+"\n\tclient-id "+provider.ClientID+"\n\tclient-key "+provider.ClientSecret+
 			"\n\tusername-claim username\n\tscopes email profile groups\n"+settings)

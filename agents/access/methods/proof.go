@@ -115,7 +115,7 @@ func (d domain) answer(ctx context.Context, c *method.Call, who access.Caller, a
 	}
 	if strings.HasPrefix(answer, "totp:") || strings.HasPrefix(answer, "recovery:") {
 		// Before the code is looked at: a different error for the right one would allow unlimited guesses.
-		if m, err := view.Dir(d.Tree).Members(); err == nil && m.Cluster && !m.Quorate {
+		if m, err := view.Of(d.Tree).Members(); err == nil && m.Cluster && !m.Quorate {
 			return errNoQuorum
 		}
 	}

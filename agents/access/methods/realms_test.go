@@ -36,9 +36,9 @@ member: uid=bea,dc=example,dc=org
 // bringing is a node that knows directories and does the tasks that bring their users.
 func bringing(t *testing.T) (*resttest.Tree, *resttest.Server, Options) {
 	tree := resttest.NewTree(t)
-	o := Options{Tree: tree.Dir, Node: "n1", Who: tree.Who, Late: 1, Realms: access.Realms{"ldap": ldap.Realm{Tree: tree.Dir}}, Log: slog.New(slog.DiscardHandler)}
+	o := Options{Tree: tree.Mount, Node: "n1", Who: tree.Who, Late: 1, Realms: access.Realms{"ldap": ldap.Realm{Tree: tree.Mount}}, Log: slog.New(slog.DiscardHandler)}
 	s := tree.Serve(Table(o))
-	tasks, err := task.New(task.Options{Tree: tree.Dir, Node: "n1", LogDir: t.TempDir(), Handlers: Tasks(o), Log: o.Log})
+	tasks, err := task.New(task.Options{Tree: tree.Mount, Node: "n1", LogDir: t.TempDir(), Handlers: Tasks(o), Log: o.Log})
 	tree.Must(err)
 	untilEnd(t, tasks.Run)
 	return tree, s, o
@@ -108,14 +108,14 @@ func TestJobsBringUsersWhenDue(t *testing.T) {
 	tree.Put("domains.cfg", fmt.Sprintf("ldap: corp\n\tmode ldap\n\tserver1 %s\n\tport %s\n\tuser_attr uid\n\tbind_dn %s\n\tbase_dn %s\n", server.Address, directory.Port, directory.Admin, directory.Base))
 	tree.Put("priv/realm/corp.pw", directory.Password+"\n")
 	tree.Put("jobs.cfg", "realm-sync: off\n\trealm corp\n\tschedule *:*:*\n\tscope both\n\tenabled 0\n")
-	agent := jobs.New(jobs.Options{Tree: tree.Dir, Node: "n1", Dir: t.TempDir(), Log: o.Log, Kinds: map[string]jobs.Kind{"realm-sync": Jobs(tree.Dir, "n1")}})
+	agent := jobs.New(jobs.Options{Tree: tree.Mount, Node: "n1", Dir: t.TempDir(), Log: o.Log, Kinds: map[string]jobs.Kind{"realm-sync": Jobs(tree.Mount, "n1")}})
 	untilEnd(t, agent.Run)
 	tree.Put("jobs.cfg", tree.Read("jobs.cfg")+"\nrealm-sync: often\n\trealm corp\n\tschedule *:*:*\n\tscope users\n\tenable-new 0\n")
 	awaitBea(tree)
 	if text := tree.Read("user.cfg"); !strings.Contains(text, "user:bea@corp:0:") || strings.Contains(text, "staff-corp") {
 		t.Errorf("the job was to bring users alone, who may not log in yet: %s", text)
 	}
-	for end := time.Now().Add(time.Minute); jobs.LastRun(tree.Dir, "realm-sync", "often") == 0; time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(time.Minute); jobs.LastRun(tree.Mount, "realm-sync", "often") == 0; time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("no node knows of it")
 		}
@@ -136,11 +136,11 @@ func TestASyncThatBlocksANamesakeEndsWithWarnings(t *testing.T) {
 	if status, body := login(); status != 401 || !strings.Contains(body, "pveum realm confirm corp --users bea@corp") {
 		t.Errorf("the namesake's login: got %d %s, want 401 with the remedy", status, body)
 	}
-	started, err := task.Asking{Tree: tree.Dir, Node: "n1"}.Hand(t.Context(), task.Request{Type: syncTask, ID: "corp", User: "root@pam", Params: map[string]string{"scope": "users"}})
+	started, err := task.Asking{Tree: tree.Mount, Node: "n1"}.Hand(t.Context(), task.Request{Type: syncTask, ID: "corp", User: "root@pam", Params: map[string]string{"scope": "users"}})
 	tree.Must(err)
 	id, err := upid.Parse(started)
 	tree.Must(err)
-	if status, err := task.Await(t.Context(), tree.Dir, id); status != "WARNINGS: 1" {
+	if status, err := task.Await(t.Context(), tree.Mount, id); status != "WARNINGS: 1" {
 		t.Errorf("the sync ends with %q (%v), want one warning", status, err)
 	}
 	s.Want([][3]string{{"POST /access/domains/corp/confirm users=bea@corp", `null}`, `null,"message":"Permission check failed`}})

@@ -2,14 +2,14 @@ package methods
 
 import (
 	"os"
-	"path/filepath"
 	"testing"
 
 	"etcpve/agents/kit/jobs"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestOneNodeBringsUsersForAll(t *testing.T) {
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	for _, c := range []struct {
 		members, node string
 		does          bool
@@ -19,7 +19,7 @@ func TestOneNodeBringsUsersForAll(t *testing.T) {
 		{`{"nodename":"n1","nodelist":{"n1":{"online":1},"n2":{"online":1}}}`, "n1", true},
 		{`{"nodename":"n2","nodelist":{"n1":{"online":0},"n2":{"online":1}}}`, "n2", true},
 	} {
-		if err := os.WriteFile(filepath.Join(tree, ".members"), []byte(c.members), 0o600); err != nil {
+		if err := os.WriteFile(tree.Path(".members"), []byte(c.members), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		r, err := Jobs(tree, c.node).Request(jobs.Job{Type: "realm-sync", ID: "x", Values: map[string][]string{"realm": {"ldap"}, "scope": {"users"}}})

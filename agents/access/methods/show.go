@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -17,7 +16,6 @@ import (
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
 )
 
 func sorted[T any](set map[string]T) []string { return slices.Sorted(maps.Keys(set)) }
@@ -276,7 +274,7 @@ func (d domain) listRealms(context.Context, *method.Call) (any, error) {
 
 // oneRealm tells how a realm is defined.
 func (d domain) oneRealm(_ context.Context, c *method.Call) (any, error) {
-	text, err := treefile.ReadFile(filepath.Join(d.Tree, access.RealmFile))
+	text, err := d.Tree.ReadFile(access.RealmFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}

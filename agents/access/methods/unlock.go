@@ -2,36 +2,21 @@ package methods
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"strings"
 	"time"
 
 	"etcpve/agents/kit/method"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
-// unlocksFile carries the command to the nodes, each of which counts wrong passwords in memory.
-const (
-	unlocksFile   = "priv/login-unlocks"
-	unlocksFormat = 1
-)
+// unlocksRecord.Name carries the command to the nodes, each of which counts wrong passwords in memory.
+var unlocksRecord = pvefs.Record[unlocks]{Name: "priv/login-unlocks", Format: 1, OmitsNewline: true}
 
 // unlocks say when users were last unlocked, by their IDs in lower case.
 type unlocks struct {
-	Format int                  `json:"format"`
-	Users  map[string]time.Time `json:"users"`
-}
-
-// parseUnlocks takes a damaged or newer file for empty: its entries last only for guardTime.
-func parseUnlocks(content []byte) (u unlocks) {
-	if json.Unmarshal(content, &u) != nil || u.Format != unlocksFormat || u.Users == nil {
-		return unlocks{unlocksFormat, map[string]time.Time{}}
-	}
-	return u
+	Users map[string]time.Time `json:"users"`
 }
 
 func (d domain) unlockUser(ctx context.Context, c *method.Call) (any, error) {
@@ -43,17 +28,20 @@ func (d domain) unlockUser(ctx context.Context, c *method.Call) (any, error) {
 	if rules.Users[id] == nil {
 		return nil, fmt.Errorf("no such user ('%s')", id)
 	}
-	err = draft.Edit(ctx, filepath.Join(d.Tree, unlocksFile), 0o600, func(old []byte) ([]byte, error) {
-		u := parseUnlocks(old)
+	err = d.Tree.Edit(ctx, unlocksRecord.Name, func(old []byte) ([]byte, error) {
+		u, _ := unlocksRecord.Parse(old) // a damaged or newer file counts as empty: its entries last only for guardTime
+		if u.Users == nil {
+			u.Users = map[string]time.Time{}
+		}
 		maps.DeleteFunc(u.Users, func(_ string, at time.Time) bool { return time.Since(at) >= guardTime })
 		u.Users[strings.ToLower(id)] = time.Now()
-		return json.Marshal(u)
+		return unlocksRecord.Encode(u), nil
 	})
 	return nil, d.logChange(c, err, "unlocked the logins of user '%s'", id)
 }
 
 // lastUnlock returns when a user was last unlocked, or the zero time.
 func (d domain) lastUnlock(id string) time.Time {
-	content, _ := treefile.ReadFile(filepath.Join(d.Tree, unlocksFile)) // without it, all limits stay
-	return parseUnlocks(content).Users[strings.ToLower(id)]
+	u, _ := unlocksRecord.Read(d.Tree) // without it, all limits stay
+	return u.Users[strings.ToLower(id)]
 }

@@ -22,6 +22,7 @@ import (
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // relistAfter is how long a list of a storage's backups is used, unless this node has made one since.
@@ -137,9 +138,9 @@ func (c *backupCheck) newestBackups(ctx context.Context, s *Snapshot, id string)
 	return newest, nil
 }
 
-func readBackupJobs(tree string) ([]jobs.Job, error) {
-	text, e1 := view.Dir(tree).Text(jobs.File)
-	cron, e2 := view.Dir(tree).Text(backupcron.File)
+func readBackupJobs(tree pvefs.Tree) ([]jobs.Job, error) {
+	text, e1 := view.Of(tree).Text(jobs.File)
+	cron, e2 := view.Of(tree).Text(backupcron.File)
 	all, _ := backup.CronJobs(cron) // its status names the lines that are no jobs
 	for _, s := range section.Parse(definitions.Jobs, jobs.File, text, true).Sections {
 		if s.Type == backup.Task && s.IsUsable() {

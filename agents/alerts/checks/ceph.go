@@ -47,7 +47,7 @@ func (o Options) ceph(_ context.Context, s *Snapshot) (all []problem.Finding, _ 
 
 // cephWithoutHealth returns an error, which keeps the known checks open, unless there is no Ceph cluster yet.
 func (o Options) cephWithoutHealth(health string) (all []problem.Finding, _ error) {
-	conf, err := view.Dir(o.Tree).Text(cephconf.Path)
+	conf, err := view.Of(o.Tree).Text(cephconf.Path)
 	if cephconf.Parse(conf).MonHost() == "" {
 		return nil, err
 	}

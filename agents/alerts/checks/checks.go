@@ -8,7 +8,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"path/filepath"
 	"time"
 
 	"etcpve/agents/alerts/problem"
@@ -24,11 +23,13 @@ import (
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/format/vmlist"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Options say what a node's checks look at.
 type Options struct {
-	Tree, Node     string
+	Tree           pvefs.Tree
+	Node           string
 	Catalog        storage.Catalog
 	TaskLogs       string
 	BackupDefaults string // the path of vzdump.conf
@@ -127,16 +128,16 @@ type Reader struct {
 func (r *Reader) Read(o Options, now time.Time) (*Snapshot, error) {
 	s := &Snapshot{Now: now}
 	var e1, e2, e3, e4 error
-	s.Members, e1 = view.Dir(o.Tree).Members()
-	s.Guests, e2 = r.guests.Read(filepath.Join(o.Tree, vmlist.File), guestsByVMID)
-	s.Labels, e3 = r.labels.Read(filepath.Join(o.Tree, vmlist.LabelsFile), func(text []byte) (map[uint32]vmlist.Labels, error) {
+	s.Members, e1 = view.Of(o.Tree).Members()
+	s.Guests, e2 = r.guests.Read(o.Tree, vmlist.File, guestsByVMID)
+	s.Labels, e3 = r.labels.Read(o.Tree, vmlist.LabelsFile, func(text []byte) (map[uint32]vmlist.Labels, error) {
 		return vmlist.ParseLabels(string(text)), nil
 	})
 	if errors.Is(e3, fs.ErrNotExist) {
 		e3 = nil
 	}
 	s.Samples, e4 = sample.Read(o.Tree)
-	s.isDrained = func(node string) bool { return maintenance.IsDraining(view.Dir(o.Tree), node) }
+	s.isDrained = func(node string) bool { return maintenance.IsDraining(view.Of(o.Tree), node) }
 	s.isLeaving = o.isLeaving
 	s.ha, s.haErr = hafiles.Tree{Root: o.Tree}.Status()
 	configs, _, e5 := storage.ReadConfigs(o.Tree)

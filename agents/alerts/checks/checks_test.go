@@ -17,6 +17,7 @@ import (
 	"etcpve/agents/kit/sample"
 	"etcpve/cfs/format/calendar"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 var now = time.Date(2030, 1, 10, 12, 0, 0, 0, time.UTC)
@@ -59,8 +60,8 @@ func plant(t *testing.T, files map[string]string) string {
 
 // findings runs a check, and returns each ID with its value, and with a question mark if it is unknown.
 func findings(t *testing.T, check string, files map[string]string) (all []string) {
-	tree := plant(t, files)
-	o := Options{Tree: tree, Node: "n1", Root: tree, Sys: os.DirFS(tree + "/sys"), Processes: []string{"agents", "ha"},
+	tree := pvefs.At(plant(t, files))
+	o := Options{Tree: tree, Node: "n1", Root: tree.Dir(), Sys: os.DirFS(tree.Path("sys")), Processes: []string{"agents", "ha"},
 		ProcessStatus: func(node, process string) string { return node + "-" + process },
 		Get:           func(_ context.Context, path string) (any, error) { return answers[path], nil },
 		Run: func(_ context.Context, c host.Command) ([]byte, error) {
@@ -210,9 +211,9 @@ func TestABackupIsLateOnlyIfNoNewerOneCanExist(t *testing.T) {
 }
 
 func TestStoppedGuestsAreReadInTurnsUnlessTheyWereStarted(t *testing.T) {
-	tree, s := t.TempDir(), &Snapshot{Guests: map[uint32]layout.Guest{}}
+	tree, s := pvefs.At(t.TempDir()), &Snapshot{Guests: map[uint32]layout.Guest{}}
 	save := func(name, text string) {
-		path := filepath.Join(tree, name)
+		path := tree.Path(name)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o600)); err != nil {
 			t.Fatal(err)
 		}

@@ -36,7 +36,7 @@ func (s *Snapshot) ofNode(condition, node, object string) problem.Problem {
 // lack the quorum to write that status. If neither can be read, nothing is silenced.
 func (o Options) isLeaving(node string) bool {
 	lrm, _ := hafiles.Tree{Root: o.Tree}.LRM(node)
-	all, _ := maintenance.ReadShutdown(view.Dir(o.Tree))
+	all, _ := maintenance.ShutdownRecord.Read(view.Of(o.Tree))
 	return bool(lrm.IsLeaving || lrm.GoesDown) || all.Nodes[node].BootID != ""
 }
 
@@ -56,7 +56,7 @@ func (o Options) othersKeepQuorum(s *Snapshot) (bool, error) {
 	for node := range s.Members.Nodes {
 		others[node] = node != o.Node
 	}
-	return clusterplan.KeepsQuorum(view.Dir(o.Tree), others)
+	return clusterplan.KeepsQuorum(view.Of(o.Tree), others)
 }
 
 // votes finds a cluster that cannot do without this node. All nodes that find it report the same problem.
@@ -115,7 +115,7 @@ func (o Options) links(ctx context.Context, s *Snapshot) (all []problem.Finding,
 	if !s.Members.Cluster {
 		return nil, nil
 	}
-	text, err := view.Dir(o.Tree).Text(corosync.File)
+	text, err := view.Of(o.Tree).Text(corosync.File)
 	if err != nil {
 		return nil, err
 	}

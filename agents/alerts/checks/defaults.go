@@ -28,7 +28,7 @@ func (c *defaultsCheck) look(_ context.Context, s *Snapshot) (all []problem.Find
 	if began.Before(c.next) {
 		return c.last, nil
 	}
-	tree := view.Dir(c.Tree)
+	tree := view.Of(c.Tree)
 	list, err := tree.Inherited()
 	if err != nil {
 		return nil, err

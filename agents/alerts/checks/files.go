@@ -36,7 +36,7 @@ func (c *fileCheck) look(_ context.Context, s *Snapshot) (all []problem.Finding,
 	if began.Before(c.next) {
 		return c.last, nil
 	}
-	drift, err := view.Dir(c.Tree).Text(".drift")
+	drift, err := view.Of(c.Tree).Text(".drift")
 	if err != nil {
 		return nil, err
 	}

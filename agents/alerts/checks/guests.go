@@ -3,8 +3,6 @@ package checks
 import (
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -64,7 +62,7 @@ func (c *guestCheck) look(_ context.Context, s *Snapshot) (all []problem.Finding
 
 // powerStamp returns a text that changes with the power file of a guest. The kernel answers that without pmxcfs.
 func (c *guestCheck) powerStamp(vmid uint32) string {
-	info, err := os.Stat(filepath.Join(c.Tree, layout.PowerPath(vmid)))
+	info, err := c.Tree.Stat(layout.PowerPath(vmid))
 	if err != nil {
 		return ""
 	}
@@ -145,6 +143,6 @@ func (o Options) replication(_ context.Context, s *Snapshot) (all []problem.Find
 
 // isTargetAway reports whether the target of a replication job is offline or in maintenance.
 func (o Options) isTargetAway(s *Snapshot, id string) bool {
-	jobs, _ := replica.ReadJobs(view.Dir(o.Tree)) // then the job's error is reported
+	jobs, _ := replica.ReadJobs(view.Of(o.Tree)) // then the job's error is reported
 	return slices.ContainsFunc(jobs.All, func(j replica.Job) bool { return j.ID == id && s.isAway(j.Target) })
 }

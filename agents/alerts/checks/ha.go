@@ -38,7 +38,7 @@ func (s *Snapshot) whyHAIsInactive() string {
 
 // haResources finds the HA guests of all nodes that should run and do not.
 func (o Options) haResources(_ context.Context, s *Snapshot) (all []problem.Finding, err error) {
-	inactive, tree := s.whyHAIsInactive(), view.Dir(o.Tree)
+	inactive, tree := s.whyHAIsInactive(), view.Of(o.Tree)
 	if inactive != "" {
 		all = append(all, found(problem.Problem{Condition: problem.HAInactive}, inactive))
 	}

@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/kit/sample"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestChecksOfHA(t *testing.T) {
@@ -125,7 +126,7 @@ func TestABootIsSilencedIfItsAbsenceWasReportedAndNoGuestStayedOff(t *testing.T)
 }
 
 func TestAnOfflineNodeIsNotifiedWithWhatBecameOfItsGuests(t *testing.T) {
-	tree := plant(t, map[string]string{"ha/resources.cfg": "vm: 100\n\nvm: 101\n\nvm: 102\n\tstate stopped\n"})
+	tree := pvefs.At(plant(t, map[string]string{"ha/resources.cfg": "vm: 100\n\nvm: 101\n\nvm: 102\n\tstate stopped\n"}))
 	members, err := view.New(fstest.MapFS{".members": {Data: []byte(baseFiles[".members"])}}).Members()
 	if err != nil {
 		t.Fatal(err)
@@ -184,7 +185,7 @@ func TestANodeWithoutQuorumNamesWhomItCannotReach(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		all, err := (&memberCheck{Options: Options{Tree: t.TempDir(), Node: "n1"}}).look(t.Context(), &Snapshot{Members: members, isDrained: never, isLeaving: never})
+		all, err := (&memberCheck{Options: Options{Tree: pvefs.At(t.TempDir()), Node: "n1"}}).look(t.Context(), &Snapshot{Members: members, isDrained: never, isLeaving: never})
 		if err != nil || all[len(all)-1].Text != want {
 			t.Errorf("%s: got %+v, %v; want %q last", nodes, all, err, want)
 		}

@@ -17,12 +17,12 @@ import (
 )
 
 func (o Options) hostFiles(context.Context, *Snapshot) ([]problem.Finding, error) {
-	blocking, ineffective, err := hostcheck.Check(o.Root, view.Dir(o.Tree), o.Node)
+	blocking, ineffective, err := hostcheck.Check(o.Root, view.Of(o.Tree), o.Node)
 	return append(o.findingsByFile(problem.APIBlocked, blocking), o.findingsByFile(problem.SettingIgnored, ineffective)...), err
 }
 
 func (o Options) certificateKeys(context.Context, *Snapshot) ([]problem.Finding, error) {
-	unusable, err := nodecert.Check(view.Dir(o.Tree), o.Node, pveproxy.Read(filepath.Join(o.Root, pveproxy.File)))
+	unusable, err := nodecert.Check(view.Of(o.Tree), o.Node, pveproxy.Read(filepath.Join(o.Root, pveproxy.File)))
 	return o.findingsByFile(problem.CertificateUnusable, unusable), err
 }
 

@@ -11,7 +11,7 @@ import (
 
 // keptVolumes returns the volumes that replication has left on this node for the operator to delete.
 func (o Options) keptVolumes() (all []string) {
-	tree := view.Dir(o.Tree)
+	tree := view.Of(o.Tree)
 	names, _ := tree.List(replica.Dir) // the replication agent reports records that cannot be read
 	for _, name := range names {
 		if vmid, ok := layout.ParseVMID(name); ok {

@@ -3,17 +3,17 @@ package checks
 import (
 	"errors"
 	"os"
-	"path/filepath"
 	"testing"
 
 	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/sample"
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestAFullStorageNamesItsKeptVolumes(t *testing.T) {
-	o := Options{Tree: t.TempDir(), Node: "n1"}
-	if err := errors.Join(os.MkdirAll(filepath.Join(o.Tree, replica.Dir), 0o755), os.Mkdir(filepath.Join(o.Tree, "nodes"), 0o755)); err != nil {
+	o := Options{Tree: pvefs.At(t.TempDir()), Node: "n1"}
+	if err := errors.Join(os.MkdirAll(o.Tree.Path(replica.Dir), 0o755), os.Mkdir(o.Tree.Path("nodes"), 0o755)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := replica.Update(t.Context(), o.Tree, 100, func(r *replica.Record) error {

@@ -64,7 +64,7 @@ func (c *memberCheck) offlineNode(s *Snapshot, node string, o outage) problem.Fi
 	if f.Unknown = !s.HasQuorum(); isLeaving {
 		f.Text += " after a shutdown or reboot"
 	}
-	requests, _ := view.Dir(c.Tree).HA() // the check of HA resources reports the error
+	requests, _ := view.Of(c.Tree).HA() // the check of HA resources reports the error
 	var recovered, down []string
 	for _, sid := range o.services {
 		service := s.ha.Services[sid]

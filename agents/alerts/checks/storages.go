@@ -16,7 +16,6 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/mounts"
 	"etcpve/agents/storage/zpoolstatus"
-	"etcpve/cfs/layout/treefile"
 )
 
 // staleSample is the age at which a sample has been missed at least twice.
@@ -83,7 +82,7 @@ func percentFull(p problem.Problem, name string, used, total float64) problem.Fi
 // treeUsage measures the cluster file system, which is the same on all nodes.
 func (o Options) treeUsage(context.Context, *Snapshot) ([]problem.Finding, error) {
 	p := problem.Problem{Condition: problem.TreeFull}
-	usage, isMounted := treefile.UsageOf(o.Tree)
+	usage, isMounted := o.Tree.Usage()
 	if !isMounted {
 		return []problem.Finding{unknown(p)}, nil
 	}

@@ -9,6 +9,7 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // The status documents of a node's agent. No file of the tree has these names.
@@ -100,7 +101,7 @@ type Published struct {
 }
 
 // ReadNode returns what a node has published, unless its agent is not running.
-func ReadNode(tree, node string) (p Published, isRunning bool) {
+func ReadNode(tree pvefs.Tree, node string) (p Published, isRunning bool) {
 	document := reconcile.Read(tree, entriesPath(node))
 	p = Published{Entries: map[string]Entry{}, IsPartial: document.Value("omitted") != ""}
 	for _, text := range document.Values("entry") {
@@ -131,8 +132,8 @@ func OnlineNodes(m members.Members) []string {
 }
 
 // Read returns the problems that the online nodes report, the worst first. A node that reports nothing is a problem too.
-func Read(tree string) ([]Problem, error) {
-	m, err := view.Dir(tree).Members()
+func Read(tree pvefs.Tree) ([]Problem, error) {
+	m, err := view.Of(tree).Members()
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the members of the cluster: %w", err)
 	}

@@ -29,7 +29,6 @@ import (
 	"etcpve/agents/storage/datastore/blob"
 	"etcpve/agents/storage/prune"
 	"etcpve/cfs/format/user"
-	"etcpve/cfs/layout/treefile"
 )
 
 // TaskType is that of the task which backs up one node.
@@ -159,7 +158,7 @@ func (n Node) backUp(ctx context.Context, to target, s datastore.Snapshot) (err 
 // clusterID tells clusters apart that share a datastore and a key. It is a hash of the public key of
 // the cluster's CA, which outlasts a renewal, or "" if that cannot be read.
 func (n Node) clusterID() string {
-	text, _ := treefile.ReadFile(filepath.Join(n.Tree, "pve-root-ca.pem")) // a backup matters more
+	text, _ := n.Tree.ReadFile("pve-root-ca.pem") // a backup matters more
 	block, _ := pem.Decode(text)
 	if block == nil {
 		return ""

@@ -20,16 +20,17 @@ import (
 	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/datastore/blob"
 	"etcpve/agents/storage/prune"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/memory"
 	plugin "etcpve/plugins/storage/datastore"
 )
 
 // withoutPmxcfs runs real programs, except that "pvecm backup" writes a fixed text.
-type withoutPmxcfs struct{ tree string }
+type withoutPmxcfs struct{ database string }
 
 func (r withoutPmxcfs) Run(ctx context.Context, c host.Command) ([]byte, error) {
 	if c.Argv[0] == "pvecm" {
-		return nil, os.WriteFile(c.Argv[2], []byte(r.tree), 0o600)
+		return nil, os.WriteFile(c.Argv[2], []byte(r.database), 0o600)
 	}
 	return host.System{}.Run(ctx, c)
 }
@@ -58,7 +59,7 @@ func newNode(t *testing.T) (Node, target) {
 		"etc/pve/priv/storage/vault.enc": string(key),
 		"etc/ssh/ssh_host_ed25519_key":   "old key", "etc/fstab": "old disks", "var/lib/pve-cluster/config.db": "",
 	})
-	tree := filepath.Join(root, "etc/pve")
+	tree := pvefs.At(filepath.Join(root, "etc/pve"))
 	n := Node{storage.Catalog{Tree: tree, Node: "n1", Plugins: map[string]storage.Plugin{"datastore": plugin.New(tree)}}, withoutPmxcfs{"the tree"}, root}
 	to, err := n.openTarget(t.Context(), "vault")
 	check(t, err)
@@ -138,7 +139,7 @@ func TestBackupsThatAreRefused(t *testing.T) {
 	check(t, err)
 	check(t, errors.Join(b.Blob(t.Context(), headerFile, []byte(`{"format":2}`)), b.Finish(t.Context(), "")))
 	refused("has format 2")
-	check(t, os.Remove(filepath.Join(n.Tree, "priv/storage/vault.enc")))
+	check(t, os.Remove(n.Tree.Path("priv/storage/vault.enc")))
 	refused("has no encryption-key")
 }
 
@@ -186,8 +187,8 @@ func TestTheTreeComesFromTheClustersNewestBackup(t *testing.T) {
 }
 
 func TestARestoredUpdateIsPaused(t *testing.T) {
-	n := Node{Catalog: storage.Catalog{Tree: t.TempDir()}}
-	path := filepath.Join(n.Tree, "maintenance.cfg")
+	n := Node{Catalog: storage.Catalog{Tree: pvefs.At(t.TempDir())}}
+	path := n.Tree.Path("maintenance.cfg")
 	if err := n.pauseUpdate(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -16,8 +16,6 @@ import (
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/maintenance"
 	"etcpve/cfs/format/section"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
 )
 
 // portableFiles are the files below /etc that identify a node or hold its own settings, and fit
@@ -68,7 +66,7 @@ func (n Node) installFile(ctx context.Context, dir, name string) error {
 // CheckNoGuests refuses a node whose tree has guests: it is no new installation, and a forced join
 // would take their files away.
 func (n Node) CheckNoGuests() error {
-	found, err := fs.Glob(treefile.DirFS(n.Tree), "nodes/*/*/[0-9]*.conf")
+	found, err := fs.Glob(n.Tree, "nodes/*/*/[0-9]*.conf")
 	if err == nil && len(found) > 0 {
 		err = fmt.Errorf("this node is no new installation: its configuration has guests, such as %s", found[0])
 	}
@@ -103,11 +101,10 @@ func (n Node) RestoreTree(ctx context.Context, id string, u Unpacked, links []st
 
 // pauseUpdate keeps the new machine from going on with a rolling update during which the backup was made.
 func (n Node) pauseUpdate(ctx context.Context) error {
-	path := filepath.Join(n.Tree, maintenance.File)
-	if _, err := treefile.ReadFile(path); errors.Is(err, fs.ErrNotExist) {
+	if _, err := n.Tree.ReadFile(maintenance.File); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	return draft.Edit(ctx, path, 0o640, func(text string) (string, error) {
+	return n.Tree.Edit(ctx, maintenance.File, func(text string) (string, error) {
 		update := maintenance.Parse(text).Update
 		if update == nil {
 			return text, nil
@@ -122,8 +119,8 @@ func (n Node) pauseUpdate(ctx context.Context) error {
 func (n Node) readSecrets(id string) (map[string][]byte, error) {
 	secrets := map[string][]byte{}
 	for _, ending := range []string{".pw", ".enc"} {
-		path := filepath.Join(n.Tree, "priv/storage", id+ending)
-		switch text, err := treefile.ReadFile(path); {
+		path := filepath.Join("priv/storage", id+ending)
+		switch text, err := n.Tree.ReadFile(path); {
 		case err == nil:
 			secrets[path] = text
 		case !errors.Is(err, fs.ErrNotExist):
@@ -136,7 +133,7 @@ func (n Node) readSecrets(id string) (map[string][]byte, error) {
 // redefineStorage adds a storage to the restored storage.cfg, or sets its keys there. If the ID is
 // that of a storage with another encryption key there, nothing is changed: that key would be lost.
 func (n Node) redefineStorage(ctx context.Context, s *storage.Config, key *blob.Key, secrets map[string][]byte) error {
-	err := draft.Edit(ctx, filepath.Join(n.Tree, storage.File), 0o640, func(text string) (string, error) {
+	err := n.Tree.Edit(ctx, storage.File, func(text string) (string, error) {
 		file := section.ParseDocument(text, "")
 		restored, exists := file.Section(s.ID)
 		if !exists {
@@ -157,7 +154,7 @@ func (n Node) redefineStorage(ctx context.Context, s *storage.Config, key *blob.
 		return fmt.Errorf("storage '%s' must be added again: %w", s.ID, err)
 	}
 	for path, text := range secrets {
-		err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o700), draft.Save(path, text, 0o600))
+		err = errors.Join(err, n.Tree.MkdirAll(filepath.Dir(path)), n.Tree.Save(path, text))
 	}
 	return err
 }
@@ -172,7 +169,7 @@ var errOtherStorage = errors.New("the restored cluster has another storage with 
 
 // recreateCluster gives a node whose tree has a corosync.conf a cluster of the same name.
 func (n Node) recreateCluster(ctx context.Context, links []string) error {
-	text, err := treefile.ReadFile(filepath.Join(n.Tree, corosync.File))
+	text, err := n.Tree.ReadFile(corosync.File)
 	if errors.Is(err, fs.ErrNotExist) { // the node was standalone
 		return nil
 	}

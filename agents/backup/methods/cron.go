@@ -7,7 +7,6 @@ import (
 	"maps"
 	"math"
 	"os"
-	"path/filepath"
 	"slices"
 
 	"etcpve/agents/backup"
@@ -19,12 +18,10 @@ import (
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
 )
 
 func (d domain) cronJobs() ([]cron.Job, error) {
-	text, err := treefile.ReadFile(filepath.Join(d.Tree, backupcron.File))
+	text, err := d.Tree.ReadFile(backupcron.File)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
 	}
@@ -83,7 +80,7 @@ func (d domain) remove(ctx context.Context, c *method.Call) error {
 	if !d.isCronJob(id) {
 		return d.collection().Remove(ctx, c)
 	}
-	return draft.Edit(ctx, filepath.Join(d.Tree, backupcron.File), 0o640, func(text string) (string, error) {
+	return d.Tree.Edit(ctx, backupcron.File, func(text string) (string, error) {
 		rest := backupcron.Edit(text, func(j backupcron.Job) bool { return j.ID != id })
 		if rest == text {
 			return "", noSuchJob(id)

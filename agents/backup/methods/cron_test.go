@@ -10,7 +10,7 @@ import (
 func TestAJobWithAMisspeltKeyIsShownToKeepAllBackups(t *testing.T) {
 	tree, _, _ := serve(t, "/:ann@pve:Jobs")
 	tree.Put("jobs.cfg", "vzdump: typo\n\tschedule 1:00\n\tall 1\n\tprune-backup keep-daily=30\n\nvzdump: plain\n\tschedule 1:00\n\tall 1\n")
-	d := domain{Options{Tree: tree.Dir}}
+	d := domain{Options{Tree: tree.Mount}}
 	listed, err := d.list(t.Context(), &method.Call{})
 	tree.Must(err)
 	shown, err := d.show(t.Context(), &method.Call{Values: map[string]string{"id": "typo"}})

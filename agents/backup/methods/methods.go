@@ -17,14 +17,16 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/tasks"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Options are where the methods find what they need.
 type Options struct {
-	Tree, Node string
-	Logs       string // of this node's tasks
-	Catalog    storage.Catalog
-	Defaults   string // file with the node's own settings
+	Tree     pvefs.Tree
+	Node     string
+	Logs     string // of this node's tasks
+	Catalog  storage.Catalog
+	Defaults string // file with the node's own settings
 
 	// Config returns the configuration of the guest in a backup.
 	Config func(ctx context.Context, volume string) (string, error)

@@ -10,6 +10,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A jobType is a type of section in jobs.cfg that Proxmox VE does not have.
@@ -61,7 +62,7 @@ func (d domain) otherJobs() []method.Method {
 	return method.Table(schema.Keys{"id": schema.Named("pve-configid").Must().Help("The ID of this configuration entry.")}, all...)
 }
 
-func (t jobType) methods(tree string) []method.Method {
+func (t jobType) methods(tree pvefs.Tree) []method.Method {
 	k := collection.Collection{Tree: tree, File: cron.File, Of: definitions.Jobs, Kind: t.name, ID: "id", Noun: t.noun, Absent: http.StatusNotFound}
 	keys := func(isUpdate bool) schema.Keys {
 		keys := k.Keys(isUpdate)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -21,14 +20,14 @@ func serve(t *testing.T, acl ...string) (*resttest.Tree, *resttest.Server, <-cha
 		tree.Put("nodes/n1/qemu-server/"+vmid+".conf", "memory: 32\n")
 	}
 	asked := make(chan string, 16)
-	agent, err := task.New(task.Options{Tree: tree.Dir, Node: "n1", LogDir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Handlers: map[string]task.Handler{
+	agent, err := task.New(task.Options{Tree: tree.Mount, Node: "n1", LogDir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Handlers: map[string]task.Handler{
 		backup.Task: func(_ context.Context, r task.Request, _ *task.Log) error { asked <- r.Params["vmid"]; return nil },
 	}})
 	tree.Must(err)
 	done := make(chan error, 1)
 	go func() { done <- agent.Run(t.Context()) }()
 	t.Cleanup(func() { tree.Must(<-done) })
-	return tree, tree.Serve(Table(Options{Tree: tree.Dir, Node: "n1", Defaults: filepath.Join(tree.Dir, "node-defaults")})), asked
+	return tree, tree.Serve(Table(Options{Tree: tree.Mount, Node: "n1", Defaults: tree.Mount.Path("node-defaults")})), asked
 }
 
 func denied(what string) string { return `null,"message":"Permission check failed (` + what }
@@ -91,7 +90,7 @@ func TestJobsAreChangedAsClientsSendThem(t *testing.T) {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 
-	tree.Must(os.Remove(filepath.Join(tree.Dir, "jobs.cfg")))
+	tree.Must(os.Remove(tree.Mount.Path("jobs.cfg")))
 	const cron = "0 2 * * 6 root vzdump 100 101 --exclude-path /a --exclude-path /b\n"
 	tree.Put("vzdump.cron", cron)
 	listed, _ := backup.CronJobs(cron)

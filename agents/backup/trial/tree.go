@@ -18,7 +18,6 @@ import (
 	"etcpve/cfs/format/storageid"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/mounttable"
-	"etcpve/cfs/layout/treefile"
 )
 
 const (
@@ -34,7 +33,7 @@ func (t Trials) whileMounted(ctx context.Context, n Node, do func() error) (err 
 	if err := os.MkdirAll(filepath.Dir(database), 0o700); err != nil {
 		return err
 	}
-	if err := unmount(lasting, n.Tree); err != nil { // that of a killed task
+	if err := unmount(lasting, n.Tree.Dir()); err != nil { // that of a killed task
 		return err
 	}
 	starting, cancel := context.WithTimeout(ctx, mountTimeout)
@@ -50,16 +49,16 @@ func (t Trials) whileMounted(ctx context.Context, n Node, do func() error) (err 
 	var failure error
 	go func() {
 		defer close(exited)
-		argv := []string{t.Pmxcfs, "-f", "--mount", n.Tree, "--db", database, "--socket", filepath.Join(t.Dir, "db", "socket"), "--node", n.Name}
+		argv := []string{t.Pmxcfs, "-f", "--mount", n.Tree.Dir(), "--db", database, "--socket", filepath.Join(t.Dir, "db", "socket"), "--node", n.Name}
 		_, failure = host.System{}.Run(running, host.Command{Argv: argv})
 	}()
 	defer func() {
 		kill()
 		<-exited
-		err = errors.Join(err, unmount(lasting, n.Tree))
+		err = errors.Join(err, unmount(lasting, n.Tree.Dir()))
 	}()
 	for {
-		if _, err := treefile.Stat(filepath.Join(n.Tree, ".version")); err == nil {
+		if _, err := n.Tree.Stat(".version"); err == nil {
 			return do()
 		}
 		select {
@@ -97,7 +96,7 @@ func unmount(ctx context.Context, dir string) error {
 // populate fills the node's empty tree with a storage for the disks, and with the one that has the archive.
 func (t Trials) populate(n Node, scratch, archive string) error {
 	for _, dir := range layout.Skeleton(n.Name) {
-		if err := treefile.MkdirAll(filepath.Join(n.Tree, dir), 0o755); err != nil {
+		if err := n.Tree.MkdirAll(dir); err != nil {
 			return err
 		}
 	}
@@ -112,12 +111,12 @@ func (t Trials) populate(n Node, scratch, archive string) error {
 			return err
 		}
 	}
-	return os.WriteFile(filepath.Join(n.Tree, storage.File), []byte(text), 0o640)
+	return os.WriteFile(n.Tree.Path(storage.File), []byte(text), 0o640)
 }
 
 // copySecrets gives the node the passwords and keys of a storage, and the identities by which it is recognized.
 func (t Trials) copySecrets(n Node, id string) error {
-	cluster := treefile.DirFS(t.Tree)
+	cluster := t.Tree
 	for _, pattern := range []string{"priv/storage/" + id + ".*", "priv/ceph/" + id + ".*", storageid.File} {
 		names, err := fs.Glob(cluster, pattern) // an ID has no special characters
 		if err != nil {
@@ -128,8 +127,7 @@ func (t Trials) copySecrets(n Node, id string) error {
 			if err != nil {
 				return err
 			}
-			to := filepath.Join(n.Tree, name)
-			if err := errors.Join(treefile.MkdirAll(filepath.Dir(to), 0o700), os.WriteFile(to, content, 0o600)); err != nil {
+			if err := errors.Join(n.Tree.MkdirAll(filepath.Dir(name)), os.WriteFile(n.Tree.Path(name), content, 0o600)); err != nil {
 				return err
 			}
 		}
@@ -139,7 +137,7 @@ func (t Trials) copySecrets(n Node, id string) error {
 
 // storage returns the section of one storage, for reading backups.
 func (t Trials) storage(id string) (string, error) {
-	text, err := treefile.ReadFile(filepath.Join(t.Tree, storage.File))
+	text, err := t.Tree.ReadFile(storage.File)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return "", err
 	}

@@ -23,6 +23,7 @@ import (
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Kind is what a kind of guest knows of being tried.
@@ -37,18 +38,19 @@ type Kind struct {
 
 // A Node is one that lies in a directory.
 type Node struct {
-	Tree, Name string
-	Logs       string // of tasks
-	Passage    string // directory above what the root of a container has to reach
-	Guests     kinds.Table
-	Trials     map[layout.Kind]Kind
-	Run        func(ctx context.Context) error // its agents
+	Tree    pvefs.Tree
+	Name    string
+	Logs    string // of tasks
+	Passage string // directory above what the root of a container has to reach
+	Guests  kinds.Table
+	Trials  map[layout.Kind]Kind
+	Run     func(ctx context.Context) error // its agents
 }
 
 // Trials are those of a node, one at a time.
 type Trials struct {
-	Tree string // the cluster file system, with the storages that have backups
-	Dir  string // for the node of a trial; short, as it is part of the names of sockets
+	Tree pvefs.Tree // the cluster file system, with the storages that have backups
+	Dir  string     // for the node of a trial; short, as it is part of the names of sockets
 	Node func(dir string) (Node, error)
 
 	Pmxcfs string // the program

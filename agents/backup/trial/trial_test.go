@@ -2,12 +2,13 @@ package trial
 
 import (
 	"os"
-	"path/filepath"
 	"testing"
+
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestTheBuiltInStorageNeedsNoFile(t *testing.T) {
-	trials := Trials{Tree: t.TempDir()}
+	trials := Trials{Tree: pvefs.At(t.TempDir())}
 	if text, err := trials.storage("local"); text != "" || err != nil {
 		t.Errorf("local: got %q and %v, want no section and no error", text, err)
 	}
@@ -17,9 +18,9 @@ func TestTheBuiltInStorageNeedsNoFile(t *testing.T) {
 }
 
 func TestAStorageIsCopiedWithoutWhatANewFileMayNotHave(t *testing.T) {
-	trials := Trials{Tree: t.TempDir()}
+	trials := Trials{Tree: pvefs.At(t.TempDir())}
 	text := "dir: nas\n\tpath /mnt/nas\n\tpreallocation novel\n\tcontent backup,novelty\n\tshared 1\n"
-	if err := os.WriteFile(filepath.Join(trials.Tree, "storage.cfg"), []byte(text), 0o600); err != nil {
+	if err := os.WriteFile(trials.Tree.Path("storage.cfg"), []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	want := "dir: nas\n\tcontent backup\n\tpath /mnt/nas\n\tshared 1\n"

@@ -13,7 +13,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
 	"sync"
 	"syscall"
 	"time"
@@ -21,6 +20,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/cfs/format/cephconf"
 	"etcpve/cfs/format/lazyregexp"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // DefaultTimeout limits a command that has no timeout of its own.
@@ -115,8 +115,8 @@ type Client struct {
 }
 
 // New returns the administrator's client for the cluster that is configured below tree.
-func New(tree string) *Client {
-	return &Client{Conf: filepath.Join(tree, cephconf.Path), Keyring: filepath.Join(tree, cephconf.AdminKeyring)}
+func New(tree pvefs.Tree) *Client {
+	return &Client{Conf: tree.Path(cephconf.Path), Keyring: tree.Path(cephconf.AdminKeyring)}
 }
 
 // Run implements Commander.

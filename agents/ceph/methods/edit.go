@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -20,7 +19,6 @@ import (
 	"etcpve/cfs/format/cephcluster"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
 )
 
 // A change sets keys of one section of ceph/cluster.cfg. An empty value removes a key.
@@ -60,11 +58,10 @@ var errUnmanaged = errors.New("pveceph configuration not initialized - " + cephc
 
 // editFile saves a new content of ceph/cluster.cfg, if the rules of the file accept it.
 func (d domain) editFile(ctx context.Context, change func(content string) (string, error)) error {
-	path := filepath.Join(d.Tree, cephcluster.File)
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+	if err := d.Tree.MkdirAll(filepath.Dir(cephcluster.File)); err != nil {
 		return err
 	}
-	return draft.Edit(ctx, path, 0o640, func(before string) (string, error) {
+	return d.Tree.Edit(ctx, cephcluster.File, func(before string) (string, error) {
 		after, err := change(before)
 		if err != nil {
 			return "", err

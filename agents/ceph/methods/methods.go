@@ -9,9 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -25,14 +23,16 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Options say where the methods work.
 type Options struct {
-	Tree, Node string
-	Logs       string // of tasks
-	Ceph       client.Commander
-	Machine    *daemon.Machine
+	Tree    pvefs.Tree
+	Node    string
+	Logs    string // of tasks
+	Ceph    client.Commander
+	Machine *daemon.Machine
 
 	// Use calls a method of another domain.
 	Use func(ctx context.Context, verb, path string, c *method.Call) (any, error)
@@ -77,15 +77,14 @@ func (d domain) requireInstalled(kind string) error {
 
 // readConf returns ceph.conf. Clients look for the words "not initialized".
 func (d domain) readConf() (string, error) {
-	path := filepath.Join(d.Tree, cephconf.Path)
-	content, err := os.ReadFile(path)
+	content, err := d.Tree.ReadFile(cephconf.Path)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return string(content), err
 	}
 	if err := d.requireInstalled(cephcluster.Mon); err != nil {
 		return "", err
 	}
-	return "", fmt.Errorf("pveceph configuration not initialized - missing '%s'", path)
+	return "", fmt.Errorf("pveceph configuration not initialized - missing '%s'", d.Tree.Path(cephconf.Path))
 }
 
 // requireMonitors refuses a cluster that has no monitor to ask.
@@ -184,4 +183,4 @@ func textOf(r method.Record, name string) string {
 	return text
 }
 
-func (d domain) view() *view.View { return view.Dir(d.Tree) }
+func (d domain) view() *view.View { return view.Of(d.Tree) }

@@ -26,7 +26,8 @@ import (
 	"etcpve/cfs/format/cephcluster"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
+	"etcpve/cfs/layout/statefile"
 )
 
 // recorded answers with what Ceph 16 said of a cluster with three OSDs, the pool vm, a CephFS and the flag noscrub.
@@ -74,10 +75,10 @@ func newFixture(t *testing.T) *fixture {
 	if err = errors.Join(err, json.Unmarshal(text, &f.ceph.answers)); err != nil {
 		t.Fatal(err)
 	}
-	f.Options = Options{Tree: t.TempDir(), Node: "n1", Logs: t.TempDir(), Ceph: f.ceph, Machine: &daemon.Machine{Root: t.TempDir(), RunDir: t.TempDir(), Runner: host.System{}}}
-	f.write(f.Tree, "ceph.conf", "[global]\n\tmon_host = 192.0.2.1\n\tosd pool default size = 3\n")
-	f.write(f.Tree, cephcluster.File, baseFile)
-	f.write(f.Tree, task.Dir(f.Node)+"/.keep", "")
+	f.Options = Options{Tree: pvefs.At(t.TempDir()), Node: "n1", Logs: t.TempDir(), Ceph: f.ceph, Machine: &daemon.Machine{Root: t.TempDir(), RunDir: t.TempDir(), Runner: host.System{}}}
+	f.write(f.Tree.Dir(), "ceph.conf", "[global]\n\tmon_host = 192.0.2.1\n\tosd pool default size = 3\n")
+	f.write(f.Tree.Dir(), cephcluster.File, baseFile)
+	f.write(f.Tree.Dir(), task.Dir(f.Node)+"/.keep", "")
 	programs := t.TempDir()
 	for _, name := range []string{"ceph-mon", "ceph-mgr", "ceph-mds", "ceph-osd"} {
 		f.write(programs, name, "#!/bin/sh\necho 'ceph version 16.2.15 (618f44) pacific (stable)'\n")
@@ -95,13 +96,13 @@ func newFixture(t *testing.T) *fixture {
 
 func (f *fixture) write(root, name, content string) {
 	path := filepath.Join(root, name)
-	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), draft.Save(path, []byte(content), 0o755)); err != nil {
+	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), statefile.WriteUnsynced(path, []byte(content), 0o755)); err != nil {
 		f.Fatal(err)
 	}
 }
 
 func (f *fixture) file() string {
-	content, _ := os.ReadFile(filepath.Join(f.Tree, cephcluster.File))
+	content, _ := os.ReadFile(f.Tree.Path(cephcluster.File))
 	return string(content)
 }
 
@@ -119,7 +120,7 @@ func (f *fixture) report(line string) {
 			document += item.Line().Key + ": " + item.Line().Value + "\n"
 		}
 	}
-	f.write(f.Tree, ".status/"+cephcluster.File, document)
+	f.write(f.Tree.Dir(), ".status/"+cephcluster.File, document)
 }
 
 // call takes "VERB PATH?QUERY". A relative path is below /nodes/n1/ceph.
@@ -134,7 +135,7 @@ func (f *fixture) call(request string) (any, error) {
 	for key := range values {
 		c.Values[key] = values.Get(key)
 	}
-	_ = os.RemoveAll(filepath.Join(f.Tree, ".status", cephcluster.File))
+	_ = os.RemoveAll(f.Tree.Path(".status", cephcluster.File))
 	return method.Use(f.Context(), Table(f.Options), verb, path, c)
 }
 
@@ -243,7 +244,7 @@ func TestWhatCephDoesNotSayIsNotMadeUp(t *testing.T) {
 	if err := Purge(t.Context(), f.Options, false, false); !errors.Is(err, client.ErrNoAnswer) {
 		t.Errorf("purge: got %v, want a refusal", err)
 	}
-	_ = os.Remove(f.Tree + "/ceph.conf")
+	_ = os.Remove(f.Tree.Path("ceph.conf"))
 	f.refuses("GET status", "not initialized")
 	t.Setenv("PATH", "")
 	f.refuses("GET status", "not installed")
@@ -256,7 +257,7 @@ func TestInitWaitsUntilAPreparedConfHasItsFSID(t *testing.T) {
 	f.report("waiting for the Ceph agent")
 	synctest.Test(t, func(t *testing.T) {
 		initialize := func(conf string) error {
-			f.write(f.Tree, "ceph.conf", conf)
+			f.write(f.Tree.Dir(), "ceph.conf", conf)
 			c := &method.Call{Caller: method.Administrator, Rights: f.rights, Values: schema.Values{}}
 			_, err := method.Use(t.Context(), Table(f.Options), "POST", "/nodes/n1/ceph/init", c)
 			return err
@@ -280,7 +281,7 @@ func TestPoolsAreSections(t *testing.T) {
 		"pool: ec-metadata data-pool ec-data pg_autoscale_mode warn pg_num 32 size 2 storage ec")
 	f.expect(f.file(), "pool: ec-data class ssd erasure-coding k=2,m=1 failure-domain host pool: ec-metadata data-pool ec-data size 2 storage ec")
 
-	f.write(f.Tree, cephcluster.File, baseFile+"\npool: vm\n")
+	f.write(f.Tree.Dir(), cephcluster.File, baseFile+"\npool: vm\n")
 	f.must("POST pool?name=given&pg_num=16")
 	f.must("PUT pool/vm?size=3&min_size=1&pg_autoscale_mode=on") // as a form sends it
 	f.expect(f.file(), "pool: vm min_size 1 pool: given pg_num 16")
@@ -288,7 +289,7 @@ func TestPoolsAreSections(t *testing.T) {
 		t.Errorf("got the records %q, want one for each line that the calls have written", got)
 	}
 
-	f.write(f.Tree, cephcluster.File, baseFile+"\npool: vm\n\tclass ssd\n\tstorage 1\n")
+	f.write(f.Tree.Dir(), cephcluster.File, baseFile+"\npool: vm\n\tclass ssd\n\tstorage 1\n")
 	f.must("PUT pool/vm?size=2&crush_rule=replicated_rule")
 	f.expect(f.file(), "pool: vm class ssd size 2 storage 1")
 
@@ -312,7 +313,7 @@ func TestAnErasureProfileGivesTheLayout(t *testing.T) {
 
 func TestAFailedEditIsUndone(t *testing.T) {
 	f := newFixture(t)
-	f.write(f.Tree, cephcluster.File, baseFile+"\npool: vm\n\tsize 3\n\tstorage 1\n")
+	f.write(f.Tree.Dir(), cephcluster.File, baseFile+"\npool: vm\n\tsize 3\n\tstorage 1\n")
 	f.outcome = cephcluster.Item{State: cephcluster.Failed, Number: -1, Reason: "no good"}
 	for _, request := range []string{"POST pool?name=new", "POST mgr/second"} {
 		f.refuses(request, "no good")
@@ -335,7 +336,7 @@ func (outsideStorages) Check(_ method.Caller, path string, _ ...string) error {
 
 func TestStoragesNeedTheirOwnPrivilege(t *testing.T) {
 	f := newFixture(t)
-	f.write(f.Tree, "storage.cfg", "rbd: own\n\tpool vm\n\nrbd: external\n\tpool vm\n\tmonhost 192.0.2.9\n\ncephfs: files\n\tpath /mnt/pve/files\n")
+	f.write(f.Tree.Dir(), "storage.cfg", "rbd: own\n\tpool vm\n\nrbd: external\n\tpool vm\n\tmonhost 192.0.2.9\n\ncephfs: files\n\tpath /mnt/pve/files\n")
 	f.refuses("POST pool?name=own&add_storages=1", "storage 'own' already exists")
 	f.refuses("DELETE fs/cephfs", "storage 'files' is not disabled")
 	f.rights = outsideStorages{}
@@ -350,7 +351,7 @@ func TestDaemonsAreWordsOfTheirNode(t *testing.T) {
 	f.refuses("DELETE mon/n1", "last monitor")
 	f.refuses("DELETE mgr/n9", "no such manager")
 	f.refuses("DELETE /etcpve/ceph/nodes/n1", "is online")
-	f.write(f.Tree, cephcluster.File, "cluster: ceph\n\tflags noscrub,noin\n")
+	f.write(f.Tree.Dir(), cephcluster.File, "cluster: ceph\n\tflags noscrub,noin\n")
 	f.must("POST mon/n1?mon-address=192.0.2.1")
 	f.must("POST mds/second")
 	f.expect(f.file(), "cluster: ceph flags noscrub,noin node: n1 mon-address 192.0.2.1 services mon,mgr,mds.second")
@@ -384,7 +385,7 @@ func TestDisksGetStableNames(t *testing.T) {
 
 	const purged = "0b6f3e1c-5a44-4c0e-8d27-3f1a9c7e2b50"
 	// The OSD of that section is being created, and then it has been purged.
-	f.write(f.Tree, cephcluster.File, strings.Replace(f.file(), "\tnode n1\n", "\tnode n1\n\tuuid "+purged+"\n", 1))
+	f.write(f.Tree.Dir(), cephcluster.File, strings.Replace(f.file(), "\tnode n1\n", "\tnode n1\n\tuuid "+purged+"\n", 1))
 	for _, isCreating := range []bool{true, false} {
 		f.refuses("POST osd?dev=/dev/sdb", "already in use")
 		f.write(f.Machine.Lib("etcpve"), "osd-"+purged+".json", fmt.Sprintf(`{"format":1,"uuid":%q,"creating":%t}`, purged, isCreating))
@@ -399,7 +400,7 @@ func TestDisksGetStableNames(t *testing.T) {
 func TestOnlyAnOSDThatIsOutAndDownIsDestroyed(t *testing.T) {
 	f := newFixture(t)
 	o, _ := domain{f.Options}.findOSD(t.Context(), "0")
-	f.write(f.Tree, cephcluster.File, baseFile+"\nosd: a\n\tfile 4G\n\tnode n1\n\tuuid "+o.UUID+"\n")
+	f.write(f.Tree.Dir(), cephcluster.File, baseFile+"\nosd: a\n\tfile 4G\n\tnode n1\n\tuuid "+o.UUID+"\n")
 	f.refuses("DELETE osd/0", "osd is in use")
 	f.must("POST osd/0/out")
 	f.expect(f.file(), "osd: a file 4G node n1 state out uuid "+o.UUID)

@@ -38,11 +38,11 @@ func Purge(ctx context.Context, o Options, crashes, logs bool) error {
 	var paths []string
 	if last {
 		// Without these the agent neither restarts the daemons nor adopts them.
-		if err := errors.Join(os.RemoveAll(filepath.Join(d.Tree, cephcluster.File)), os.RemoveAll(filepath.Join(d.Tree, cephconf.Path))); err != nil {
+		if err := errors.Join(os.RemoveAll(d.Tree.Path(cephcluster.File)), os.RemoveAll(d.Tree.Path(cephconf.Path))); err != nil {
 			return err
 		}
 		for _, pattern := range clusterFiles {
-			found, _ := filepath.Glob(filepath.Join(d.Tree, pattern)) // the patterns are valid
+			found, _ := filepath.Glob(d.Tree.Path(pattern)) // the patterns are valid
 			paths = append(paths, found...)
 		}
 	}

@@ -10,12 +10,13 @@ import (
 
 	"etcpve/agents/ceph/client"
 	"etcpve/agents/kit/method"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
+	"etcpve/cfs/layout/statefile"
 )
 
 func write(t *testing.T, path, content string) {
 	t.Helper()
-	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), draft.Save(path, []byte(content), 0o644)); err != nil {
+	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), statefile.WriteUnsynced(path, []byte(content), 0o644)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -30,12 +31,12 @@ func (a answer) Run(context.Context, client.Command) ([]byte, error) {
 }
 
 func TestACephThatDoesNotAnswerHasNoFigures(t *testing.T) {
-	s := Source{Tree: t.TempDir(), Ceph: answer("")}
+	s := Source{Tree: pvefs.At(t.TempDir()), Ceph: answer("")}
 	resources := func() string { return fmt.Sprint(s.Resources(t.Context(), &method.Call{Rights: method.All{}})) }
 	if got := resources(); got != "[]" {
 		t.Errorf("without Ceph: got %s, want nothing", got)
 	}
-	write(t, s.Tree+"/ceph.conf", "[global]\nmon_host = 192.0.2.1\n")
+	write(t, s.Tree.Path("ceph.conf"), "[global]\nmon_host = 192.0.2.1\n")
 	if got, want := resources(), "[map[id:ceph/ceph name:ceph status:unknown type:ceph]]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}

@@ -5,8 +5,6 @@ package monitoring
 import (
 	"context"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +13,7 @@ import (
 	"etcpve/agents/ceph/state"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/cephconf"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // askTimeout keeps a scrape within Prometheus's default timeout while Ceph is down.
@@ -25,7 +24,7 @@ const unknown = "unknown"
 
 // A Source asks the Ceph cluster that is configured below a tree.
 type Source struct {
-	Tree string
+	Tree pvefs.Tree
 	Ceph client.Commander
 }
 
@@ -49,7 +48,7 @@ type summary struct {
 
 // read returns nil if there is no Ceph cluster.
 func (s Source) read(ctx context.Context) *summary {
-	conf, _ := os.ReadFile(filepath.Join(s.Tree, cephconf.Path)) // most clusters have none
+	conf, _ := s.Tree.ReadFile(cephconf.Path) // most clusters have none
 	if cephconf.Parse(string(conf)).MonHost() == "" {
 		return nil
 	}

@@ -23,7 +23,7 @@ import (
 	"etcpve/cfs/format/cephcluster"
 	"etcpve/cfs/format/cephconf"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 const (
@@ -82,7 +82,7 @@ func (k clientKey) files() []string {
 // loses its access when it next logs in, so a key that is in use stays.
 func (j job) rotateClientKeys(ctx context.Context, c *state.Cluster) error {
 	keys, e1 := j.allKeys(ctx)
-	storages, e2 := storagecfg.Read(view.Dir(j.Node.Tree))
+	storages, e2 := storagecfg.Read(view.Of(j.Node.Tree))
 	if err := errors.Join(e1, e2, j.prepareNodes(ctx, "library")); err != nil {
 		return err
 	}
@@ -145,7 +145,7 @@ func (j job) requireUnused(ctx context.Context, c *state.Cluster, k clientKey) e
 
 // requireNewKernels returns nil if the storages' keys may have the type aes256k, by cluster.cfg or else by all kernels.
 func (j job) requireNewKernels(ctx context.Context) error {
-	content, err := view.Dir(j.Node.Tree).Text(cephcluster.File)
+	content, err := view.Of(j.Node.Tree).Text(cephcluster.File)
 	switch cluster := cephcluster.Parse(content).Cluster; {
 	case err != nil:
 		return err
@@ -163,7 +163,7 @@ func (j job) hostsUsing(ctx context.Context, c *state.Cluster, entity string) (h
 	defer cancel()
 	for _, m := range c.MonMap.Mons {
 		output, err := j.Machine.Runner.Run(ctx, host.Command{Env: []string{client.OwnHostEnv}, Argv: []string{
-			"ceph", "--conf", j.Machine.Conf, "--keyring", filepath.Join(j.Node.Tree, cephconf.AdminKeyring), "--format", "json", "tell", "mon." + m.Name, "sessions",
+			"ceph", "--conf", j.Machine.Conf, "--keyring", j.Node.Tree.Path(cephconf.AdminKeyring), "--format", "json", "tell", "mon." + m.Name, "sessions",
 		}})
 		var sessions []session
 		if err == nil {
@@ -198,11 +198,11 @@ func foreignHosts(sessions []session, entity string) (hosts []string) {
 }
 
 // filesWithSecret returns the key files of storages that have a secret, such as those that name this cluster's monitors.
-func filesWithSecret(tree, secret string) (names []string) {
-	entries, _ := os.ReadDir(filepath.Join(tree, "priv/ceph")) // it is missing without a storage
+func filesWithSecret(tree pvefs.Tree, secret string) (names []string) {
+	entries, _ := tree.ReadDir("priv/ceph") // it is missing without a storage
 	for _, e := range entries {
 		name := "priv/ceph/" + e.Name()
-		if content, _ := os.ReadFile(filepath.Join(tree, name)); strings.Contains(string(content), secret) && filepath.Ext(name) != ".conf" {
+		if content, _ := tree.ReadFile(name); strings.Contains(string(content), secret) && filepath.Ext(name) != ".conf" {
 			names = append(names, name)
 		}
 	}
@@ -210,13 +210,12 @@ func filesWithSecret(tree, secret string) (names []string) {
 }
 
 // saveCopies writes a key into those of some files that exist, in their order.
-func saveCopies(ctx context.Context, tree string, names []string, key keyring.Key) error {
+func saveCopies(ctx context.Context, tree pvefs.Tree, names []string, key keyring.Key) error {
 	for _, name := range names {
-		path := filepath.Join(tree, name)
-		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		if _, err := tree.Stat(name); errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		err := draft.Edit(ctx, path, 0o600, func(content string) (string, error) {
+		err := tree.Edit(ctx, name, func(content string) (string, error) {
 			if filepath.Ext(name) == ".secret" {
 				return key.Secret + "\n", nil
 			}
@@ -231,7 +230,7 @@ func saveCopies(ctx context.Context, tree string, names []string, key keyring.Ke
 
 // prepareNodes runs prepareNode on all members of the cluster.
 func (j job) prepareNodes(ctx context.Context, check string) error {
-	members, err := view.Dir(j.Node.Tree).Members()
+	members, err := view.Of(j.Node.Tree).Members()
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"etcpve/agents/ceph/client"
 	"etcpve/agents/ceph/keyring"
 	"etcpve/agents/ceph/storagecfg"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestOnlyTheNodesOwnKeysAreReplaced(t *testing.T) {
@@ -30,7 +31,7 @@ func TestOnlyTheNodesOwnKeysAreReplaced(t *testing.T) {
 }
 
 func TestEachCopyOfAKeyIsReplaced(t *testing.T) {
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	files := map[string][2]string{ // before and after
 		"priv/ceph.client.admin.keyring": {"[client.admin]\n\tkey = OLD\n\tcaps mon = \"allow *\"\n", "[client.admin]\n\tkey = NEW\n\tcaps mon = \"allow *\"\n"},
 		"priv/ceph.mon.keyring":          {"[mon.]\n\tkey = MON\n[client.admin]\n\tkey = OLD\n", "[mon.]\n\tkey = MON\n[client.admin]\n\tkey = NEW\n"},
@@ -39,7 +40,7 @@ func TestEachCopyOfAKeyIsReplaced(t *testing.T) {
 		"priv/ceph/far.keyring":          {"[client.admin]\n\tkey = FAR\n", "[client.admin]\n\tkey = FAR\n"},
 	}
 	for name, contents := range files {
-		path := filepath.Join(tree, name)
+		path := tree.Path(name)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(contents[0]), 0o600)); err != nil {
 			t.Fatal(err)
 		}
@@ -50,7 +51,7 @@ func TestEachCopyOfAKeyIsReplaced(t *testing.T) {
 	}
 	files["priv/ceph/keyless.keyring"] = [2]string{}
 	for name, contents := range files {
-		if got, _ := os.ReadFile(filepath.Join(tree, name)); string(got) != contents[1] {
+		if got, _ := os.ReadFile(tree.Path(name)); string(got) != contents[1] {
 			t.Errorf("%s has %q, want %q", name, got, contents[1])
 		}
 	}

@@ -15,7 +15,6 @@ import (
 	"etcpve/agents/ceph/state"
 	"etcpve/cfs/format/cephcluster"
 	"etcpve/cfs/format/cephconf"
-	"etcpve/cfs/layout/draft"
 )
 
 // monEntity is the name of the key that all monitors share.
@@ -176,7 +175,7 @@ func (j job) rotateMonitorKey(ctx context.Context, c *state.Cluster, d cephclust
 		return err
 	}
 	// New monitors get the key from this file.
-	err = draft.Edit(ctx, filepath.Join(j.Node.Tree, cephconf.MonKeyring), 0o600, func(content string) (string, error) { return withKey(content, key), nil })
+	err = j.Node.Tree.Edit(ctx, cephconf.MonKeyring, func(content string) (string, error) { return withKey(content, key), nil })
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 	"etcpve/agents/ceph/state"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/cephcluster"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // upTimeout is how long a daemon may take to come back, unless the task says otherwise.
@@ -33,8 +34,9 @@ var order = []string{cephcluster.Mon, cephcluster.Mgr, cephcluster.OSDDaemon, ce
 
 // A Node runs the tasks of one node.
 type Node struct {
-	Tree, Name string
-	Machine    *daemon.Machine
+	Tree    pvefs.Tree
+	Name    string
+	Machine *daemon.Machine
 }
 
 // A job is one running task.

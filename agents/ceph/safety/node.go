@@ -13,11 +13,12 @@ import (
 	"etcpve/cfs/format/cephcluster"
 	"etcpve/cfs/format/cephconf"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // withCluster runs check with the current maps, unless the tree has no Ceph.
-func withCluster(ctx context.Context, tree string, check func(Guard, *state.Cluster) error) error {
-	if exists, err := view.Dir(tree).Exists(cephconf.Path); !exists {
+func withCluster(ctx context.Context, tree pvefs.Tree, check func(Guard, *state.Cluster) error) error {
+	if exists, err := view.Of(tree).Exists(cephconf.Path); !exists {
 		return err
 	}
 	ceph := client.New(tree)
@@ -39,7 +40,7 @@ func monitorsOf(c *state.Cluster, node string) (daemons []cephcluster.Daemon) {
 }
 
 // MayStopNode returns nil if Ceph keeps serving its clients without all daemons of a node at once.
-func MayStopNode(ctx context.Context, tree, node string) error {
+func MayStopNode(ctx context.Context, tree pvefs.Tree, node string) error {
 	return withCluster(ctx, tree, func(g Guard, c *state.Cluster) (err error) {
 		for _, d := range append(monitorsOf(c, node), cephcluster.Daemon{Type: cephcluster.MDS, ID: node}) {
 			err = errors.Join(err, g.MayStop(ctx, c, d))
@@ -64,7 +65,7 @@ func MayStopNode(ctx context.Context, tree, node string) error {
 const stopWarningTimeout = 10 * time.Second
 
 // StopWarning returns a warning for the operator unless MayStopNode agrees soon, and else "".
-func StopWarning(ctx context.Context, tree, node string) string {
+func StopWarning(ctx context.Context, tree pvefs.Tree, node string) string {
 	ctx, cancel := context.WithTimeout(ctx, stopWarningTimeout)
 	defer cancel()
 	var reason error
@@ -83,7 +84,7 @@ func StopWarning(ctx context.Context, tree, node string) string {
 }
 
 // IsNodeUp returns nil if the monitors of a node work, and those of its OSDs that are in.
-func IsNodeUp(ctx context.Context, tree, node string) error {
+func IsNodeUp(ctx context.Context, tree pvefs.Tree, node string) error {
 	return withCluster(ctx, tree, func(_ Guard, c *state.Cluster) (err error) {
 		daemons := monitorsOf(c, node)
 		for _, o := range c.OSDMap.OSDs {

@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/kit/lock"
 	"etcpve/cfs/format/cephcluster"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // stepLock is the cluster lock of whoever adds, stops or removes a daemon, or clears noout.
@@ -24,7 +25,7 @@ const turnTimeout = 10 * time.Second
 
 // A Guard protects one cluster.
 type Guard struct {
-	Tree string
+	Tree pvefs.Tree
 	Ceph client.Commander
 }
 
@@ -98,7 +99,7 @@ func (g Guard) MayStop(ctx context.Context, c *state.Cluster, d cephcluster.Daem
 // servesNobody reports whether the file system of a metadata server has neither a client nor an enabled storage.
 func (g Guard) servesNobody(ctx context.Context, c *state.Cluster, d cephcluster.Daemon) bool {
 	fs, serves := c.FileSystemOf(d.ID)
-	storages, err := storagecfg.Read(view.Dir(g.Tree))
+	storages, err := storagecfg.Read(view.Of(g.Tree))
 	mayMount := slices.ContainsFunc(storages, func(s storagecfg.Storage) bool {
 		return s.Type == "cephfs" && s.IsLocal() && !s.Disabled && (s.FS == "" || s.FS == fs.Map.Name)
 	})

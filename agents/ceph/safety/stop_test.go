@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
 	"syscall"
 	"testing"
 
 	"etcpve/agents/ceph/client"
 	"etcpve/agents/ceph/state"
 	"etcpve/cfs/format/cephcluster"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // mounted is a Ceph whose file system has this many clients, and no standby.
@@ -36,8 +36,8 @@ func TestTheLastMetadataServerStopsOnlyIfItServesNobody(t *testing.T) {
 		{1, "", "up:active", false},
 		{0, "", "up:replay", false},
 	} {
-		g := Guard{Tree: t.TempDir(), Ceph: c.clients}
-		if err := os.WriteFile(filepath.Join(g.Tree, "storage.cfg"), []byte(c.storages), 0o600); err != nil {
+		g := Guard{Tree: pvefs.At(t.TempDir()), Ceph: c.clients}
+		if err := os.WriteFile(g.Tree.Path("storage.cfg"), []byte(c.storages), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		var fs state.FileSystem

@@ -15,9 +15,10 @@ import (
 	"etcpve/agents/kit/sample"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/members"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/format/vmlist"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // An Inventory is what there is at a moment.
@@ -31,7 +32,7 @@ type Inventory struct {
 }
 
 // Look reads the inventory of a tree.
-func Look(tree string) (Inventory, error) { return new(Reader).Look(tree) }
+func Look(tree pvefs.Tree) (Inventory, error) { return new(Reader).Look(tree) }
 
 // A Reader looks again and again, from one goroutine at a time.
 type Reader struct {
@@ -40,12 +41,8 @@ type Reader struct {
 }
 
 // Look reads the inventory of a tree, which shares what is unchanged with the one before.
-func (r *Reader) Look(tree string) (i Inventory, err error) {
-	text, err := treefile.ReadFile(filepath.Join(tree, ".members"))
-	if err != nil {
-		return i, err
-	}
-	if i.members, err = members.Parse(text); err != nil {
+func (r *Reader) Look(tree pvefs.Tree) (i Inventory, err error) {
+	if i.members, err = view.Of(tree).Members(); err != nil {
 		return i, err
 	}
 	i.Nodes = slices.Sorted(maps.Keys(i.members.Nodes))
@@ -53,9 +50,9 @@ func (r *Reader) Look(tree string) (i Inventory, err error) {
 		i.Nodes = []string{i.members.Self}
 	}
 	var e1, e2, e3 error
-	i.Guests, e1 = r.guests.Read(filepath.Join(tree, ".vmlist"), vmlist.Parse)
+	i.Guests, e1 = r.guests.Read(tree, vmlist.File, vmlist.Parse)
 	i.Storages, _, e2 = storage.ReadConfigs(tree)
-	i.samples, e3 = r.samples.Read(filepath.Join(tree, sample.File), func(text []byte) (sample.Samples, error) { return sample.Parse(string(text)), nil })
+	i.samples, e3 = r.samples.Read(tree, sample.File, func(text []byte) (sample.Samples, error) { return sample.Parse(string(text)), nil })
 	if errors.Is(e3, fs.ErrNotExist) {
 		e3 = nil
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"path/filepath"
 	"slices"
 
 	"etcpve/agents/kit/endpoint"
@@ -15,7 +14,6 @@ import (
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
 )
 
 // joinVersion is what is spoken when a node joins, as 'pvecm apiver' says.
@@ -39,7 +37,7 @@ func (d domain) definition() []method.Method {
 
 // corosync reads the definition; nil for a node of its own.
 func (d domain) corosync() (*corosync.Section, string, error) {
-	text, err := treefile.ReadFile(filepath.Join(d.Tree, corosync.File))
+	text, err := d.Tree.ReadFile(corosync.File)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, "", nil
 	}

@@ -17,7 +17,7 @@ func (d domain) guestIDMethod() method.Method {
 
 // guestIDs lists only the guests that exist and that the caller may see. The record of a removed guest stays for a while.
 func (d domain) guestIDs(_ context.Context, c *method.Call) (any, error) {
-	tree, all := view.Dir(d.Tree), []method.Record{}
+	tree, all := view.Of(d.Tree), []method.Record{}
 	for _, text := range schema.SplitList(c.Values["vmids"]) {
 		vmid, _ := layout.ParseVMID(text) // the schema has checked it
 		_, exists, err := tree.Locate(vmid)

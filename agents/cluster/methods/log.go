@@ -7,14 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"path/filepath"
 	"slices"
 	"strconv"
 
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/clusterlog"
 	"etcpve/cfs/format/rules/quota"
-	"etcpve/cfs/layout/treefile"
 )
 
 // log lists the newest entries of the cluster log: all of them, or those of the caller.
@@ -40,7 +38,7 @@ func (d domain) log(_ context.Context, c *method.Call) (any, error) {
 
 // readLog returns the cluster log, newest first.
 func (d domain) readLog() (all []clusterlog.Entry, err error) {
-	text, err := treefile.ReadFile(filepath.Join(d.Tree, clusterlog.File))
+	text, err := d.Tree.ReadFile(clusterlog.File)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) { // an older pmxcfs, or a tool without root
 		return d.readShortLog()
 	}
@@ -55,7 +53,7 @@ func (d domain) readLog() (all []clusterlog.Entry, err error) {
 }
 
 func (d domain) readShortLog() ([]clusterlog.Entry, error) {
-	text, err := treefile.ReadFile(filepath.Join(d.Tree, ".clusterlog"))
+	text, err := d.Tree.ReadFile(".clusterlog")
 	if err != nil {
 		return nil, err
 	}

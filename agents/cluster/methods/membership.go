@@ -22,8 +22,7 @@ import (
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/tasks"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/statefile"
 )
 
 // Tasks that change to which cluster this node belongs, as Proxmox VE calls them.
@@ -105,7 +104,7 @@ func (d domain) join(ctx context.Context, c *method.Call) (any, error) {
 		return nil, err
 	}
 	// The task gets its invitation only now: it replaces the tree, the one place that tells its UPID.
-	return upid, draft.Save(filepath.Join(d.Secrets, params["secret"]), []byte(invited), 0o600)
+	return upid, statefile.WriteUnsynced(filepath.Join(d.Secrets, params["secret"]), []byte(invited), 0o600)
 }
 
 // invitationWait is how long the task of a join waits for the method that has asked for it.
@@ -168,6 +167,6 @@ func (d domain) enter(ctx context.Context, c *method.Call) (any, error) {
 	if _, err := d.Run.Run(ctx, host.Command{Argv: append([]string{"pvecm", "addnode", c.Values["node"]}, options(c.Values)...)}); err != nil {
 		return nil, err
 	}
-	text, err := treefile.ReadFile(filepath.Join(d.Tree, corosync.File))
+	text, err := d.Tree.ReadFile(corosync.File)
 	return method.Record{"corosync_conf": string(text), "corosync_authkey": "", "warnings": []string{}}, err
 }

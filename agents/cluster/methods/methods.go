@@ -5,7 +5,6 @@ package methods
 import (
 	"context"
 	"net"
-	"path/filepath"
 	"slices"
 
 	"etcpve/agents/access"
@@ -14,17 +13,16 @@ import (
 	"etcpve/agents/kit/reading"
 	"etcpve/agents/kit/sample"
 	"etcpve/cfs/format/corosync"
-	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/format/vmlist"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Options say where the answers come from.
 type Options struct {
-	Tree string // the cluster file system
-	Node string // the local node
+	Tree pvefs.Tree // the cluster file system
+	Node string     // the local node
 	Who  *access.Authenticator
 
 	Run     Runner
@@ -97,22 +95,18 @@ func flag(truth bool) *int {
 // status is what .members and corosync.conf say. A node of its own is a
 // cluster without a name.
 func (d domain) status(context.Context, *method.Call) (any, error) {
-	text, err := treefile.ReadFile(filepath.Join(d.Tree, ".members"))
+	m, err := view.Of(d.Tree).Members()
 	if err != nil {
 		return nil, err
 	}
-	m, err := members.Parse(text)
-	if err != nil {
-		return nil, err
-	}
-	id, err := view.Dir(d.Tree).ClusterID()
+	id, err := view.Of(d.Tree).ClusterID()
 	if err != nil {
 		return nil, err
 	}
 	if !m.Cluster {
 		return []member{{ClusterID: id, Type: "node", ID: "node/" + d.Node, Name: d.Node, NodeID: new(uint32), IP: ownAddress(), Online: flag(true), Local: flag(true), Level: new(string)}}, nil
 	}
-	text, err = treefile.ReadFile(filepath.Join(d.Tree, corosync.File))
+	text, err := d.Tree.ReadFile(corosync.File)
 	if err != nil {
 		return nil, err
 	}

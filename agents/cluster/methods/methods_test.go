@@ -48,7 +48,7 @@ func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
 func serve(t testing.TB) (*resttest.Tree, *resttest.Server) {
 	t.Helper()
 	tree := resttest.NewTree(t)
-	return tree, tree.Serve(Table(Options{Tree: tree.Dir, Node: "n1", Who: tree.Who}))
+	return tree, tree.Serve(Table(Options{Tree: tree.Mount, Node: "n1", Who: tree.Who}))
 }
 
 // measured is a tree with VM 100, which ann may see, and container 101 on another node.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -20,8 +19,6 @@ import (
 	"etcpve/cfs/format/settings"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
 )
 
 // optionsFile holds the settings of the whole cluster.
@@ -35,7 +32,7 @@ func optionKeys() schema.Keys {
 }
 
 func (d domain) readOptions() (*settings.Document, error) {
-	text, err := treefile.ReadFile(filepath.Join(d.Tree, optionsFile))
+	text, err := d.Tree.ReadFile(optionsFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
@@ -111,7 +108,7 @@ func (d domain) tags(file *settings.Document, c *method.Call) ([]string, error) 
 			if !privileged && !c.Can(fmt.Sprintf("/vms/%d", g.VMID), "VM.Audit") {
 				continue
 			}
-			if text, err := treefile.ReadFile(filepath.Join(d.Tree, g.Path())); err == nil { // else it moves
+			if text, err := d.Tree.ReadFile(g.Path()); err == nil { // else it moves
 				parsed, _ := guest.Parse(g.Kind, g.VMID, string(text))
 				add(parsed.Main.Tags())
 			}
@@ -129,7 +126,7 @@ func (d domain) tags(file *settings.Document, c *method.Call) ([]string, error) 
 
 // setOptions changes settings, and no other line.
 func (d domain) setOptions(ctx context.Context, c *method.Call) error {
-	return draft.Edit(ctx, filepath.Join(d.Tree, optionsFile), 0o640, func(text string) (string, error) {
+	return d.Tree.Edit(ctx, optionsFile, func(text string) (string, error) {
 		file := settings.Parse(text)
 		for _, key := range slices.Sorted(maps.Keys(c.Values)) {
 			switch value := c.Values[key]; key {
@@ -165,7 +162,7 @@ func (d domain) nextID(_ context.Context, c *method.Call) (any, error) {
 	for _, g := range guests {
 		taken[g.VMID] = true
 	}
-	rules, err := view.Dir(d.Tree).NextID()
+	rules, err := view.Of(d.Tree).NextID()
 	if err != nil {
 		return nil, err
 	}

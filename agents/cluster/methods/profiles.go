@@ -14,21 +14,20 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // profiles are the sections of profiles.cfg for one kind of guest. They are no collection.Collection,
 // because a VM profile and a container profile may have the same name.
 type profiles struct {
-	path string
+	tree pvefs.Tree
 	kind layout.Kind
 }
 
 // profileMethods are for root alone, like the file: a profile can have args and hookscript.
 func (d domain) profileMethods() (all []method.Method) {
 	for _, kind := range []layout.Kind{layout.QEMU, layout.LXC} {
-		p := profiles{filepath.Join(d.Tree, guest.ProfilesFile), kind}
+		p := profiles{d.Tree, kind}
 		at, noun := " /etcpve/profiles/"+p.sectionType(), guest.ProfileNouns[kind]
 		id := schema.Keys{"id": schema.Named("pve-configid").Must().Help("Name of the profile.")}
 		all = append(all,
@@ -51,7 +50,7 @@ func (p profiles) named(id string) func(section.Section) bool {
 }
 
 func (p profiles) list(context.Context, *method.Call) (any, error) {
-	text, err := treefile.ReadFile(p.path)
+	text, err := p.tree.ReadFile(guest.ProfilesFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -75,10 +74,10 @@ func (p profiles) list(context.Context, *method.Call) (any, error) {
 
 // edit changes the file, if the profile that a call names exists or is new as expected.
 func (p profiles) edit(ctx context.Context, c *method.Call, isNew bool, change func(*section.Document) error) error {
-	if err := treefile.MkdirAll(filepath.Dir(p.path), 0o755); err != nil {
+	if err := p.tree.MkdirAll(filepath.Dir(guest.ProfilesFile)); err != nil {
 		return err
 	}
-	return draft.Edit(ctx, p.path, 0o640, func(text string) (string, error) {
+	return p.tree.Edit(ctx, guest.ProfilesFile, func(text string) (string, error) {
 		file, id := section.ParseDocument(text, ""), c.Values["id"]
 		switch exists := slices.ContainsFunc(file.Sections, p.named(id)); {
 		case exists && isNew:

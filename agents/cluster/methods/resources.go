@@ -3,7 +3,6 @@ package methods
 import (
 	"context"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -127,7 +126,7 @@ var services = map[layout.Kind]string{layout.QEMU: "vm", layout.LXC: "ct"}
 
 // guestAt is the guest whose configuration has a path.
 func guestAt(path string) layout.Guest {
-	g, _ := layout.GuestOf(strings.Join(strings.Split(path, "/")[max(0, strings.Count(path, "/")-3):], "/"))
+	g, _ := layout.GuestOf(path)
 	return g
 }
 
@@ -141,11 +140,11 @@ func labelsOf(path string, content []byte) vmlist.Labels {
 // has it for all guests in one file; a tree that has none is looked through.
 func (d domain) labels() func(layout.Guest) vmlist.Labels {
 	parse := func(text []byte) (map[uint32]vmlist.Labels, error) { return vmlist.ParseLabels(string(text)), nil }
-	if all, err := d.surveyor.labels.Read(filepath.Join(d.Tree, vmlist.LabelsFile), parse); err == nil {
+	if all, err := d.surveyor.labels.Read(d.Tree, vmlist.LabelsFile, parse); err == nil {
 		return func(g layout.Guest) vmlist.Labels { return all[g.VMID] }
 	}
 	return func(g layout.Guest) vmlist.Labels {
-		l, _ := d.shown.Read(filepath.Join(d.Tree, g.Path())) // which has no file for a moment when it moves or goes
+		l, _ := d.shown.Read(d.Tree, g.Path()) // which has no file for a moment when it moves or goes
 		return l
 	}
 }

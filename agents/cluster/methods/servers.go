@@ -15,8 +15,6 @@ import (
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
 )
 
 // servers are who gets what is measured.
@@ -43,7 +41,7 @@ func (d domain) servers() []method.Method {
 }
 
 func (d domain) tokenFile(c *method.Call) string {
-	return filepath.Join(d.Tree, "priv/metricserver", c.Values["id"]+".pw")
+	return filepath.Join("priv/metricserver", c.Values["id"]+".pw")
 }
 
 // dropToken removes the token for a server, which the next one of its name must not be sent.
@@ -52,7 +50,7 @@ func (d domain) dropToken(do func(context.Context, *method.Call) error) func(con
 		if err := do(ctx, c); err != nil {
 			return err
 		}
-		if err := treefile.Remove(d.tokenFile(c)); !errors.Is(err, fs.ErrNotExist) {
+		if err := d.Tree.Remove(d.tokenFile(c)); !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 		return nil
@@ -71,10 +69,10 @@ func (d domain) hideToken(do func(context.Context, *method.Call) error) func(con
 			return err
 		}
 		name := d.tokenFile(c)
-		if err := treefile.MkdirAll(filepath.Dir(name), 0o700); err != nil {
+		if err := d.Tree.MkdirAll(filepath.Dir(name)); err != nil {
 			return err
 		}
-		return draft.Save(name, []byte(token+"\n"), 0o600)
+		return d.Tree.Save(name, []byte(token+"\n"))
 	}
 }
 

@@ -17,7 +17,7 @@ func TestExportHasEachFigureOfTheHistoryOnce(t *testing.T) {
 		tree.Put(sample.File, line)
 		tree.Must(recent.Add([]byte(line), now))
 	}
-	s := tree.Serve(Table(Options{Tree: tree.Dir, Node: "n1", Recent: recent}))
+	s := tree.Serve(Table(Options{Tree: tree.Mount, Node: "n1", Recent: recent}))
 	for query, want := range map[string]int{"": 1, "history=1": 180, "history=1&start-time=1700001970": 2, "history=1&local-only=1": 0} {
 		status, body := s.Ask("GET", "/api2/json/cluster/metrics/export?"+query, resttest.Root, nil)
 		if got := strings.Count(body, "disk_used"); status != 200 || got != want || want > 0 && !strings.Contains(body, `"value":199}]`) {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"sync/atomic"
@@ -85,7 +84,7 @@ func (d domain) takeSurvey() (s *survey, err error) {
 		return nil, err
 	}
 	labels, rows := d.labels(), make(map[uint32]*row, len(s.have.Guests))
-	strays, err := holding.Strays(view.Dir(d.Tree))
+	strays, err := holding.Strays(view.Of(d.Tree))
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +126,7 @@ func (d domain) completeSample(g layout.Guest, s sample.Guest) sample.Guest {
 	if s.VMID != 0 && (s.Up() || s.Name != guestview.DefaultTitle(g.Kind, g.VMID)) {
 		return s
 	}
-	file, err := d.surveyor.configs.Read(filepath.Join(d.Tree, g.Path()))
+	file, err := d.surveyor.configs.Read(d.Tree, g.Path())
 	if err != nil { // it has moved or gone
 		return s
 	}

@@ -23,7 +23,7 @@ func (d domain) volumeUsersMethod() method.Method {
 
 // volumeUsers lists only the guests that the caller may see.
 func (d domain) volumeUsers(_ context.Context, c *method.Call) (any, error) {
-	tree := view.Dir(d.Tree)
+	tree := view.Of(d.Tree)
 	all, err := tree.Guests()
 	if err != nil {
 		return nil, err

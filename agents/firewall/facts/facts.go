@@ -25,15 +25,16 @@ import (
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/cfs/layout/statefile"
 )
 
 // A Reader reads the facts of one node. It may be used by one goroutine at a
 // time.
 type Reader struct {
-	Tree string // where the cluster file system is mounted
-	Node string // the local node
-	Keep string // directory for last good versions that outlive the process; "" keeps none
+	Tree pvefs.Tree // where the cluster file system is mounted
+	Node string     // the local node
+	Keep string     // directory for last good versions that outlive the process; "" keeps none
 
 	// Ruled leaves out the guests that have no rule file: they add no rules.
 	Ruled bool
@@ -88,9 +89,9 @@ type Facts struct {
 // Read gathers the facts from the tree, and remembers the good versions of files. It fails only if it
 // cannot tell whether the firewall is to be on, or cannot tell at all: then what is in force has to stay.
 func (r *Reader) Read() (Facts, error) {
-	t, err := ReadTexts(view.Dir(r.Tree), r.Node, r.Ruled)
+	t, err := ReadTexts(view.Of(r.Tree), r.Node, r.Ruled)
 	// Where no tree is mounted, the absence of a file says nothing.
-	if _, e := os.Stat(filepath.Join(r.Tree, "nodes", r.Node)); e != nil || err != nil {
+	if _, e := r.Tree.Stat(filepath.Join("nodes", r.Node)); e != nil || err != nil {
 		return Facts{}, errors.Join(err, e)
 	}
 	f, next, err := r.Look(t)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"etcpve/agents/firewall"
+	"etcpve/cfs/layout/pvefs"
 )
 
 type tree struct {
@@ -15,7 +16,7 @@ type tree struct {
 }
 
 func newTree(t *testing.T) *tree {
-	l := &tree{t, Reader{Tree: t.TempDir(), Node: "n1", Keep: t.TempDir(), Addresses: func() ([]netip.Prefix, error) {
+	l := &tree{t, Reader{Tree: pvefs.At(t.TempDir()), Node: "n1", Keep: t.TempDir(), Addresses: func() ([]netip.Prefix, error) {
 		return []netip.Prefix{netip.MustParsePrefix("10.9.0.1/24"), netip.MustParsePrefix("10.7.0.1/20")}, nil
 	}}}
 	l.LookUp = func(string) []netip.Addr { return nil }
@@ -27,7 +28,7 @@ func newTree(t *testing.T) *tree {
 
 func (l *tree) write(path, content string) {
 	l.Helper()
-	full := filepath.Join(l.Tree, path)
+	full := l.Tree.Path(path)
 	if err := os.MkdirAll(filepath.Dir(full), 0o755); err != nil {
 		l.Fatal(err)
 	}
@@ -110,7 +111,7 @@ func TestAbsenceIsBelievedOnlyInATree(t *testing.T) {
 	l := newTree(t)
 	l.write("firewall/cluster.fw", "[OPTIONS]\nenable: 1\n")
 	l.read()
-	if err := os.Rename(l.Tree, l.Tree+".away"); err != nil {
+	if err := os.Rename(l.Tree.Dir(), l.Tree.Dir()+".away"); err != nil {
 		t.Fatal(err)
 	}
 	if f, err := l.Read(); err == nil {

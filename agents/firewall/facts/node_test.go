@@ -78,7 +78,7 @@ func TestTheLocalNetworkFollowsTheNode(t *testing.T) {
 		{"ip route add 192.0.2.0/26 dev eth0; ip route add 192.0.0.0/16 dev eth0", named, "[192.0.2.0/26]"},
 	} {
 		shell := exec.Command("sh", "-ec", step.script, hosts)
-		shell.Dir, named = l.Tree, step.named
+		shell.Dir, named = l.Tree.Dir(), step.named
 		if out, err := shell.CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v: %s", step.script, err, out)
 		}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -27,7 +26,7 @@ func (r *Reader) vanished(scope fw.Scope, path string, rules *fw.Document) *fw.D
 		return before.document
 	}
 	var d *fw.Document
-	if content, err := os.ReadFile(filepath.Join(r.Tree, kept.Vanished.Path(path))); err == nil {
+	if content, err := r.Tree.ReadFile(kept.Vanished.Path(path)); err == nil {
 		if d = before.document; d == nil || d.String() != string(content) {
 			d = fw.ParseFragment(scope, kept.Vanished.Path(path), string(content))
 		}
@@ -76,7 +75,7 @@ func (r *Reader) removedFile(scope fw.Scope, path string) (File, error) {
 	maps.DeleteFunc(running, func(vmid uint32, _ layout.Kind) bool { return scope == fw.Guest && layout.FirewallPath(vmid) != path })
 	vmids := slices.Sorted(maps.Keys(running))
 	isStray := func(vmid uint32) bool {
-		_, err := os.Stat(filepath.Join(r.Tree, layout.Guest{VMID: vmid, Node: r.Node, Kind: running[vmid]}.Path()))
+		_, err := r.Tree.Stat(layout.Guest{VMID: vmid, Node: r.Node, Kind: running[vmid]}.Path())
 		return err != nil
 	}
 	switch {

@@ -8,10 +8,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestAGuestIsReadOnceItHasRules(t *testing.T) {
-	r := &Reader{Tree: t.TempDir(), Node: "n1", Ruled: true}
+	r := &Reader{Tree: pvefs.At(t.TempDir()), Node: "n1", Ruled: true}
 	const nic, rules = ": virtio=BC:24:11:00:00:01,bridge=vmbr0,firewall=1\n", "[OPTIONS]\nenable: 1\n"
 	for _, step := range []struct{ path, content, want string }{
 		{"nodes/n1/qemu-server/100.conf", "net0" + nic, ""},
@@ -21,7 +23,7 @@ func TestAGuestIsReadOnceItHasRules(t *testing.T) {
 		{"nodes/n1/qemu-server/100.conf", "net0" + nic + "net1" + nic, "100:2 101:1 "},
 		{"nodes/n1/qemu-server/102.conf", "net0" + nic, "100:2 101:1 "},
 	} {
-		name := filepath.Join(r.Tree, step.path)
+		name := r.Tree.Path(step.path)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o755), os.WriteFile(name, []byte(step.content), 0o600)); err != nil {
 			t.Fatal(err)
 		}
@@ -38,14 +40,14 @@ func TestAGuestIsReadOnceItHasRules(t *testing.T) {
 
 func TestANICHasItsRulesForAsLongAsItIsPlugged(t *testing.T) {
 	var links string
-	r := &Reader{Tree: t.TempDir(), Node: "n1", Ruled: true, Interfaces: func() (all []net.Interface, _ error) {
+	r := &Reader{Tree: pvefs.At(t.TempDir()), Node: "n1", Ruled: true, Interfaces: func() (all []net.Interface, _ error) {
 		for name := range strings.FieldsSeq(links) {
 			all = append(all, net.Interface{Name: name})
 		}
 		return all, nil
 	}}
 	write := func(path, content string) {
-		name := filepath.Join(r.Tree, path)
+		name := r.Tree.Path(path)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o755), os.WriteFile(name, []byte(content), 0o600)); err != nil {
 			t.Fatal(err)
 		}

@@ -3,8 +3,6 @@ package facts
 import (
 	"errors"
 	"io/fs"
-	"os"
-	"path/filepath"
 
 	"etcpve/cfs/format/cephcluster"
 	"etcpve/cfs/format/corosync"
@@ -68,7 +66,7 @@ func (r *Reader) content(path string) ([]byte, error) {
 	content, known := r.texts.Content[path]
 	switch {
 	case !known:
-		return os.ReadFile(filepath.Join(r.Tree, path))
+		return r.Tree.ReadFile(path)
 	case content == nil:
 		return nil, fs.ErrNotExist
 	}

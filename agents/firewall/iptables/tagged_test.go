@@ -20,6 +20,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/cfs/format/inherited"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/debiankernel"
 	"etcpve/fixtures/system"
 )
@@ -31,11 +32,11 @@ func loadTree(t *testing.T, files map[string]string) {
 	for path, content := range files {
 		tree[path] = &fstest.MapFile{Data: []byte(content)}
 	}
-	reader := facts.Reader{Tree: t.TempDir(), Node: "n1", Ruled: true}
-	if err := os.CopyFS(reader.Tree, tree); err != nil {
+	reader := facts.Reader{Tree: pvefs.At(t.TempDir()), Node: "n1", Ruled: true}
+	if err := os.CopyFS(reader.Tree.Dir(), tree); err != nil {
 		t.Fatal(err)
 	}
-	texts, err := facts.ReadTexts(view.Dir(reader.Tree), "n1", true)
+	texts, err := facts.ReadTexts(view.Of(reader.Tree), "n1", true)
 	if err != nil {
 		t.Fatal(err)
 	}

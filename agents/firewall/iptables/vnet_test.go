@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/firewall/firewalltest"
 	"etcpve/agents/kit/host"
 	fw "etcpve/cfs/format/firewall"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // vnetTree has a VNet with DHCP, on which the guests 100 and 101 have an address.
@@ -44,9 +45,9 @@ func TestAVNetFiltersBridgedRoutedAndLocalPackets(t *testing.T) {
 		return
 	}
 	at := buildVNet(t)
-	reader := facts.Reader{Tree: t.TempDir(), Node: "n1"}
+	reader := facts.Reader{Tree: pvefs.At(t.TempDir()), Node: "n1"}
 	for path, text := range vnetTree {
-		path = filepath.Join(reader.Tree, path)
+		path = reader.Tree.Path(path)
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			t.Fatal(err)
 		}

@@ -48,7 +48,7 @@ func TestEnablingTheFirewallLocksNoCallerOut(t *testing.T) {
 		tree := resttest.NewTree(t)
 		tree.Put("firewall/cluster.fw", c.cluster)
 		tree.Put("nodes/n1/host.fw", c.host)
-		s := scope{domain: domain{Options{Tree: tree.Dir, Node: "n1"}}, kind: firewall.Cluster}
+		s := scope{domain: domain{Options{Tree: tree.Mount, Node: "n1"}}, kind: firewall.Cluster}
 		err := s.setOptions(t.Context(), &method.Call{From: c.from, Proxy: c.proxy, Values: schema.Values{"enable": "1"}})
 		isRefused := err != nil && strings.Contains(err.Error(), "would lock you out")
 		if isEnabled := strings.Contains(tree.Read("firewall/cluster.fw"), "enable: 1"); isRefused != c.isRefused || isEnabled == c.isRefused {

@@ -7,7 +7,6 @@ package methods
 import (
 	"context"
 	"errors"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,14 +16,14 @@ import (
 	"etcpve/cfs/format/firewall"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Options say where the answers come from.
 type Options struct {
-	Tree string // the cluster file system
-	Node string // the local node
-	Log  string // what the firewall has logged here
+	Tree pvefs.Tree // the cluster file system
+	Node string     // the local node
+	Log  string     // what the firewall has logged here
 }
 
 // A domain is the functions of the methods.
@@ -195,7 +194,7 @@ func (s scope) read(c *method.Call) (*firewall.Document, string, error) {
 	if err != nil {
 		return nil, "", err
 	}
-	text, err := readFile(filepath.Join(s.Tree, name))
+	text, err := readFile(s.Tree.Path(name))
 	return firewall.Parse(s.kind, name, text), layout.Digest(text), err
 }
 
@@ -207,7 +206,7 @@ func (s scope) edit(ctx context.Context, c *method.Call, change func(*firewall.D
 		return err
 	}
 	if s.kind == firewall.VNet {
-		if err := os.MkdirAll(filepath.Dir(filepath.Join(s.Tree, name)), 0o755); err != nil {
+		if err := s.Tree.MkdirAll(filepath.Dir(name)); err != nil {
 			return err
 		}
 	}
@@ -217,7 +216,7 @@ func (s scope) edit(ctx context.Context, c *method.Call, change func(*firewall.D
 			return method.BadParameter(map[string]string{name: "must not contain spaces or '#'"})
 		}
 	}
-	return draft.Edit(ctx, filepath.Join(s.Tree, name), 0o640, func(text string) (string, error) {
+	return s.Tree.Edit(ctx, name, func(text string) (string, error) {
 		if want := c.Values["digest"]; want != "" && want != layout.Digest(text) {
 			return "", errors.New("detected modified configuration - file changed by other user? Try again")
 		}

@@ -1,7 +1,6 @@
 package methods
 
 import (
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -29,7 +28,7 @@ func serve(t *testing.T) (*resttest.Tree, *resttest.Server) {
 	tree := resttest.NewTree(t)
 	tree.Put("nodes/n1/qemu-server/100.conf", "")
 	tree.Put("firewall/.keep", "")
-	return tree, tree.Serve(Table(Options{Tree: tree.Dir, Log: filepath.Join(tree.Dir, "log")}))
+	return tree, tree.Serve(Table(Options{Tree: tree.Mount, Log: tree.Mount.Path("log")}))
 }
 
 func TestRulesHavePositions(t *testing.T) {

@@ -175,7 +175,7 @@ func (s scope) addRule(ctx context.Context, c *method.Call) error {
 // newRulePosition returns where a call wants its rule. Proxmox VE ignores pos, and some of its
 // clients rely on that: they move rule 0 afterwards.
 func (s scope) newRulePosition(c *method.Call) (int, error) {
-	options, err := view.Dir(s.Tree).Text(datacenter.File)
+	options, err := view.Of(s.Tree).Text(datacenter.File)
 	given := c.Values["pos"]
 	if c.Has("moveto") || datacenter.Parse(options).Get("firewall-rule-pos") == "ignore" {
 		given = c.Values["moveto"]

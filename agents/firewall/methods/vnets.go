@@ -13,7 +13,7 @@ import (
 // vnetFile returns the rule file of the call's VNet, if the caller has one of the privileges on it.
 // The applied zone counts: a move to another zone that is only saved must not grant anything yet.
 func (s scope) vnetFile(c *method.Call, privileges ...string) (string, error) {
-	tree, name := view.Dir(s.Tree), c.Values["vnet"]
+	tree, name := view.Of(s.Tree), c.Values["vnet"]
 	for _, read := range []func(sdn.Tree) (*sdn.Config, error){sdn.Running, sdn.Saved} {
 		config, err := read(tree)
 		if err != nil {
@@ -28,7 +28,7 @@ func (s scope) vnetFile(c *method.Call, privileges ...string) (string, error) {
 
 // visibleSDNSets returns the SDN's IP sets of the VNets and guests that the caller may see.
 func (s scope) visibleSDNSets(c *method.Call) (visible []firewall.SDNSet, err error) {
-	tree := view.Dir(s.Tree)
+	tree := view.Of(s.Tree)
 	config, err := sdn.Running(tree)
 	if err != nil {
 		return nil, err

@@ -3,7 +3,6 @@ package node
 import (
 	"net/netip"
 	"os"
-	"path/filepath"
 	"testing"
 
 	"etcpve/agents/firewall"
@@ -18,7 +17,7 @@ func TestStatusAndSimulationKnowTheCardsThatNoRuleSees(t *testing.T) {
 	}
 	l := newLab(t)
 	defer l.stop()
-	if err := os.Mkdir(filepath.Join(l.tree, "priv"), 0o755); err != nil {
+	if err := os.Mkdir(l.tree.Path("priv"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	l.write(inherited.File, "unrestricted-card 100/net1\n")

@@ -2,8 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -11,7 +9,7 @@ import (
 	"etcpve/agents/kit/audit"
 	"etcpve/cfs/format/clusterlog"
 	fw "etcpve/cfs/format/firewall"
-	"etcpve/cfs/format/members"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/statefile"
 )
@@ -150,9 +148,8 @@ func (a *Agent) guardQuorum(ctx context.Context) {
 			g = guard{}
 			continue
 		}
-		content, e1 := os.ReadFile(filepath.Join(a.Tree, ".members"))
-		m, e2 := members.Parse(content)
-		if errors.Join(e1, e2) != nil { // the file system is not there, which says nothing of the rules
+		m, err := view.Of(a.Tree).Members()
+		if err != nil { // the file system is not there, which says nothing of the rules
 			continue
 		}
 		before, quorate := a.Fallback.load(), m.Quorate || !m.Cluster

@@ -25,6 +25,7 @@ import (
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // key is the only one: a node has one packet filter.
@@ -56,9 +57,9 @@ func LogFile(run string) string {
 
 // Options say where an agent works. Tree, Node and Log are required.
 type Options struct {
-	Tree string // where the cluster file system is mounted
-	Node string // the local node
-	Run  string // default DefaultRun
+	Tree pvefs.Tree // where the cluster file system is mounted
+	Node string     // the local node
+	Run  string     // default DefaultRun
 	Log  *slog.Logger
 
 	// State is for the rules with which the node last had quorum, and outlasts a boot; default

@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -15,22 +14,22 @@ import (
 	"etcpve/agents/firewall/firewalltest"
 	"etcpve/agents/kit/host"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/await"
 )
 
 // A lab is a tree with a running agent. It is no mount, which would refuse the invalid files of the tests.
 type lab struct {
 	*testing.T
-	tree  string
+	tree  pvefs.Tree
 	agent *Agent
 	stop  func()
 }
 
 func newLab(t *testing.T) *lab {
-	l := &lab{T: t, tree: t.TempDir()}
+	l := &lab{T: t, tree: pvefs.At(t.TempDir())}
 	for _, dir := range []string{"firewall", "nodes/n1/qemu-server", "nodes/n1/lxc", ".status/firewall", ".status/sdn/firewall", ".status/nodes/n1/qemu-server", ".status/nodes/n1/lxc"} {
-		if err := os.MkdirAll(filepath.Join(l.tree, dir), 0o755); err != nil {
+		if err := os.MkdirAll(l.tree.Path(dir), 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -55,7 +54,7 @@ func (l *lab) start() {
 
 func (l *lab) write(path, content string) {
 	l.Helper()
-	if err := draft.Save(filepath.Join(l.tree, path), []byte(content), 0o644); err != nil {
+	if err := l.tree.Save(path, []byte(content)); err != nil {
 		l.Fatal(err)
 	}
 }
@@ -85,7 +84,7 @@ func (l *lab) status(path, want string) {
 	l.Helper()
 	var got []byte
 	for begin := time.Now(); time.Since(begin) < patience; time.Sleep(5 * time.Millisecond) {
-		if got, _ = os.ReadFile(filepath.Join(l.tree, ".status", path)); strings.Contains(string(got), want) {
+		if got, _ = os.ReadFile(l.tree.Path(".status", path)); strings.Contains(string(got), want) {
 			return
 		}
 	}
@@ -143,7 +142,7 @@ func TestEditsReachTheKernel(t *testing.T) {
 	ip("link", "delete", "tap100i0")
 
 	// A guest that goes takes its chains with it.
-	if err := os.Remove(filepath.Join(l.tree, "nodes/n1/qemu-server/100.conf")); err != nil {
+	if err := os.Remove(l.tree.Path("nodes/n1/qemu-server/100.conf")); err != nil {
 		t.Fatal(err)
 	}
 	l.until(false, "tap100i0")
@@ -175,7 +174,7 @@ func TestAPlanThatAToolHasOvertakenIsMadeAgain(t *testing.T) {
 		return
 	}
 	l := newLabWithUnloadedSet(t)
-	texts, err := l.agent.Desired(view.Dir(l.tree), key)
+	texts, err := l.agent.Desired(view.Of(l.tree), key)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,6 +22,7 @@ import (
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // TaskType is that of the task which runs a job on one node.
@@ -29,7 +30,8 @@ const TaskType = "snapshotjob"
 
 // A Node runs the jobs for the guests that it has.
 type Node struct {
-	Tree, Name string
+	Tree pvefs.Tree
+	Name string
 
 	Notify func(context.Context, notification.Event) error // may be nil
 }
@@ -53,7 +55,7 @@ func (n Node) Jobs() jobs.Kind {
 func (n Node) guests(list string) (here []layout.Guest, err error) {
 	for _, word := range schema.SplitList(list) {
 		vmid, _ := layout.ParseVMID(word) // 0, which no guest has
-		g, found, err := view.Dir(n.Tree).Locate(vmid)
+		g, found, err := view.Of(n.Tree).Locate(vmid)
 		if err != nil {
 			return nil, err
 		}
@@ -113,7 +115,7 @@ func (n Node) snapshot(ctx context.Context, g layout.Guest, job task.Request, ke
 	if err := ask("snapshot", map[string]string{"snapname": name, "description": "Snapshot job " + job.ID}); err != nil {
 		return err
 	}
-	c, _, err := view.Dir(n.Tree).Guest(g)
+	c, _, err := view.Of(n.Tree).Guest(g)
 	if err != nil {
 		return err
 	}

@@ -20,13 +20,14 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/await"
 )
 
 func TestTwoJobsThatAreDueTogetherTakeTurns(t *testing.T) {
-	n, mayEnd := Node{Tree: t.TempDir(), Name: "n1"}, make(chan struct{})
+	n, mayEnd := Node{Tree: pvefs.At(t.TempDir()), Name: "n1"}, make(chan struct{})
 	files, logs := conf.Files{Tree: n.Tree, Node: n.Name, Kind: layout.QEMU}, t.TempDir()
-	path := filepath.Join(n.Tree, files.Path(100))
+	path := n.Tree.Path(files.Path(100))
 	handlers := n.Handlers()
 	handlers["qmsnapshot"] = func(ctx context.Context, _ task.Request, _ *task.Log) error {
 		if err := files.SetLock(ctx, 100, guestkit.LockSnapshot); err != nil {
@@ -39,7 +40,7 @@ func TestTwoJobsThatAreDueTogetherTakeTurns(t *testing.T) {
 		return files.RemoveLock(ctx, 100, guestkit.LockSnapshot)
 	}
 	agent, err := task.New(task.Options{Tree: n.Tree, Node: n.Name, LogDir: logs, Handlers: handlers, Log: slog.New(slog.DiscardHandler)})
-	err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o755), os.MkdirAll(filepath.Join(n.Tree, task.Dir(n.Name)), 0o755))
+	err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o755), os.MkdirAll(n.Tree.Path(task.Dir(n.Name)), 0o755))
 	if err = errors.Join(err, os.WriteFile(path, []byte("memory: 16\n"), 0o644)); err != nil {
 		t.Fatal(err)
 	}
@@ -93,8 +94,8 @@ func TestAJobDeletesOnlyItsOwnSnapshots(t *testing.T) {
 }
 
 func TestAJobWithABadKeyPrunesNoSnapshots(t *testing.T) {
-	n := Node{Tree: t.TempDir(), Name: "n1"}
-	dir := filepath.Join(n.Tree, "nodes/n1/qemu-server")
+	n := Node{Tree: pvefs.At(t.TempDir()), Name: "n1"}
+	dir := n.Tree.Path("nodes/n1/qemu-server")
 	if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, "100.conf"), []byte("memory: 16\n"), 0o644)); err != nil {
 		t.Fatal(err)
 	}

@@ -6,7 +6,6 @@ package baseline
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -14,8 +13,7 @@ import (
 	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/storage/image"
 	"etcpve/cfs/format/rules/attachment"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Volume is the evidence of one volume's data.
@@ -30,21 +28,17 @@ type Volume struct {
 // points, so that a move or a restore keeps the evidence.
 type Volumes map[string]Volume
 
-// format is the number of the format of the file.
-const format = 1
-
 type file struct {
-	Format  int     `json:"format"`
 	Guest   string  `json:"guest"` // the file outlives a guest whose configuration is deleted by hand
 	Volumes Volumes `json:"volumes"`
 }
 
-func path(tree string, vmid uint32) string {
-	return filepath.Join(tree, attachment.BaselineDir, fmt.Sprint(vmid))
+func recordOf(vmid uint32) pvefs.Record[file] {
+	return pvefs.Record[file]{Name: filepath.Join(attachment.BaselineDir, fmt.Sprint(vmid)), Format: 1, Remedy: "delete it"}
 }
 
 // Update replaces the baseline of a guest with what compare makes of it. No other backup of the guest may run.
-func Update(ctx context.Context, tree string, vmid uint32, compare func(before Volumes) (Volumes, error)) error {
+func Update(ctx context.Context, tree pvefs.Tree, vmid uint32, compare func(before Volumes) (Volumes, error)) error {
 	record, err := inventory.Load(tree, vmid)
 	if err == nil && record.ID() == "" { // an ID that came later would void the baseline
 		if err = inventory.Update(ctx, tree, vmid, func(*inventory.Record) {}); err == nil {
@@ -54,7 +48,7 @@ func Update(ctx context.Context, tree string, vmid uint32, compare func(before V
 	if err != nil {
 		return err
 	}
-	before, err := load(path(tree, vmid), record.ID())
+	before, err := load(tree, vmid, record.ID())
 	if err != nil {
 		return err
 	}
@@ -62,44 +56,32 @@ func Update(ctx context.Context, tree string, vmid uint32, compare func(before V
 	if err != nil || len(before)+len(now) == 0 {
 		return err
 	}
-	if err := treefile.MkdirAll(filepath.Join(tree, attachment.BaselineDir), 0o700); err != nil {
-		return err
-	}
-	return draft.Edit(ctx, path(tree, vmid), 0o600, func([]byte) ([]byte, error) {
-		text, err := json.Marshal(file{format, record.ID(), now})
-		return append(text, '\n'), err
+	return recordOf(vmid).Edit(ctx, tree, func(f *file) error {
+		*f = file{record.ID(), now}
+		return nil
 	})
 }
 
-func load(path, guestID string) (Volumes, error) {
-	text, err := treefile.ReadFile(path)
-	if err != nil {
-		return nil, draft.IgnoreMissing(err)
+func load(tree pvefs.Tree, vmid uint32, guestID string) (Volumes, error) {
+	f, err := recordOf(vmid).Read(tree)
+	if f.Guest != guestID {
+		return nil, err
 	}
-	var f file
-	switch err := json.Unmarshal(text, &f); {
-	case f.Format > format:
-		return nil, fmt.Errorf("%s: format %d is that of a newer release; upgrade this node", path, f.Format)
-	case err != nil:
-		return nil, fmt.Errorf("%s is damaged; delete it: %w", path, err)
-	case f.Guest != guestID:
-		return nil, nil
-	}
-	return f.Volumes, nil
+	return f.Volumes, err
 }
 
 // Forget makes the next backup accept the volumes of a guest as they are.
-func Forget(tree string, vmid uint32) error {
-	if _, err := treefile.Stat(path(tree, vmid)); err != nil {
+func Forget(tree pvefs.Tree, vmid uint32) error {
+	if _, err := tree.Stat(recordOf(vmid).Name); err != nil {
 		return nil // there is none, or only root could tell
 	}
-	return draft.IgnoreMissing(treefile.Remove(path(tree, vmid)))
+	return pvefs.IgnoreMissing(tree.Remove(recordOf(vmid).Name))
 }
 
 // ForgetVolume drops the evidence of an earlier volume whose name a new one has taken.
-func ForgetVolume(ctx context.Context, tree string, vmid uint32, volume string) error {
-	if _, err := treefile.Stat(path(tree, vmid)); err != nil {
-		return draft.IgnoreMissing(err)
+func ForgetVolume(ctx context.Context, tree pvefs.Tree, vmid uint32, volume string) error {
+	if _, err := tree.Stat(recordOf(vmid).Name); err != nil {
+		return pvefs.IgnoreMissing(err)
 	}
 	return Update(ctx, tree, vmid, func(before Volumes) (Volumes, error) {
 		now := maps.Clone(before)

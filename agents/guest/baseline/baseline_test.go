@@ -2,9 +2,10 @@ package baseline
 
 import (
 	"errors"
-	"os"
-	"path/filepath"
 	"testing"
+
+	"etcpve/cfs/format/rules/attachment"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestOnlyAGuestsOwnBaselineCounts(t *testing.T) {
@@ -17,9 +18,9 @@ func TestOnlyAGuestsOwnBaselineCounts(t *testing.T) {
 		{`{"format":2,"guest":"A"}`, false, true},
 		{`{"format":1,"gu`, false, true},
 	} {
-		path := filepath.Join(t.TempDir(), "100")
-		written := os.WriteFile(path, []byte(c.text), 0o600)
-		got, err := load(path, "A")
+		tree := pvefs.At(t.TempDir())
+		written := errors.Join(tree.MkdirAll(attachment.BaselineDir), tree.Save(attachment.BaselineDir+"/100", []byte(c.text)))
+		got, err := load(tree, 100, "A")
 		if written != nil || got["v"].HasFiles != c.hasFiles || (err != nil) != c.fails {
 			t.Errorf("got %v and %v, want %+v", got, errors.Join(written, err), c)
 		}

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,14 +25,14 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Options say where guests are.
 type Options struct {
-	Tree string // the cluster file system
-	Node string // the local node
-	Logs string // of tasks
+	Tree pvefs.Tree // the cluster file system
+	Node string     // the local node
+	Logs string     // of tasks
 
 	// Use does what a verb and a path mean, waits until it is done, and passes on what is logged.
 	Use func(ctx context.Context, verb, path string, c *method.Call) error
@@ -146,7 +145,7 @@ func (o Options) withoutManaged(a action, steps []power.Step, log *task.Log) ([]
 	if a.task == "migrateall" {
 		return steps, nil
 	}
-	services, err := view.Dir(o.Tree).HA()
+	services, err := view.Of(o.Tree).HA()
 	return slices.DeleteFunc(steps, func(s power.Step) bool {
 		isManaged := services.Managed(resources.ID(s.Config.Kind, s.Config.VMID))
 		if isManaged {
@@ -166,7 +165,7 @@ func (o Options) caller(r task.Request) (*method.Call, error) {
 
 // workers is how many guests are worked on at once: as asked, as the cluster says, or as suits the action.
 func (o Options) workers(a action, r task.Request) int {
-	options, _ := view.Dir(o.Tree).Datacenter() // without it, nothing is set
+	options, _ := view.Of(o.Tree).Datacenter() // without it, nothing is set
 	if n, err := strconv.Atoi(cmp.Or(r.Params["max-workers"], options.Get("max_workers"))); err == nil && n > 0 {
 		return n
 	}
@@ -244,14 +243,14 @@ func (o Options) chosen(a action, params map[string]string) ([]power.Step, error
 		if g.Node != o.Node || len(named) > 0 && !slices.Contains(named, strconv.FormatUint(uint64(g.VMID), 10)) {
 			continue
 		}
-		text, err := treefile.ReadFile(filepath.Join(o.Tree, g.Path()))
+		text, err := o.Tree.ReadFile(g.Path())
 		if errors.Is(err, fs.ErrNotExist) { // it moves
 			continue
 		}
 		if err != nil {
 			return nil, err
 		}
-		c, _ := view.Dir(o.Tree).ParseGuest(g.Kind, g.VMID, string(text))
+		c, _ := view.Of(o.Tree).ParseGuest(g.Kind, g.VMID, string(text))
 		if c.Main.Bool(g.Kind, "template") && a.task != "migrateall" {
 			continue
 		}
@@ -272,7 +271,7 @@ func (o Options) chosen(a action, params map[string]string) ([]power.Step, error
 
 // runs reports whether a guest is meant to run.
 func (o Options) runs(g layout.Guest) bool {
-	text, err := treefile.ReadFile(power.Path(o.Tree, g.VMID))
+	text, err := o.Tree.ReadFile(power.Path(g.VMID))
 	return err == nil && power.State(trim(text)) != power.Stopped
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -36,7 +35,7 @@ func TestManyGuestsInTheirOrder(t *testing.T) {
 	}
 	var mu sync.Mutex
 	var used []string
-	o := Options{Tree: tree.Dir, Node: "n1", Logs: filepath.Join(tree.Dir, "logs"), Use: func(_ context.Context, verb, path string, c *method.Call) error {
+	o := Options{Tree: tree.Mount, Node: "n1", Logs: tree.Mount.Path("logs"), Use: func(_ context.Context, verb, path string, c *method.Call) error {
 		mu.Lock()
 		defer mu.Unlock()
 		used = append(used, strings.TrimPrefix(path, "/nodes/n1/")+" "+strings.Trim(fmt.Sprint(c.Values), "map[]"))
@@ -51,7 +50,7 @@ func TestManyGuestsInTheirOrder(t *testing.T) {
 		}
 		return nil
 	}}
-	agent, err := task.New(task.Options{Tree: tree.Dir, Node: "n1", LogDir: o.Logs, Handlers: Tasks(o), Log: slog.New(slog.DiscardHandler)})
+	agent, err := task.New(task.Options{Tree: tree.Mount, Node: "n1", LogDir: o.Logs, Handlers: Tasks(o), Log: slog.New(slog.DiscardHandler)})
 	tree.Must(err)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
@@ -76,7 +75,7 @@ func TestManyGuestsInTheirOrder(t *testing.T) {
 		{task.Request{Type: Spread + "migrateall", Params: map[string]string{"vms": "101", "target": "n2"}}, []string{"qemu/101/migrate online:1 target:n2 with-conntrack-state:1"}, ""},
 	} {
 		used = nil
-		err := task.Ask(t.Context(), tree.Dir, "n1", c.request)
+		err := task.Ask(t.Context(), tree.Mount, "n1", c.request)
 		if !slices.Equal(used, c.want) || c.failed == "" && err != nil || c.failed != "" && (err == nil || !strings.Contains(err.Error(), c.failed)) {
 			t.Errorf("%+v: %q, %v", c.request, used, err)
 		}
@@ -86,7 +85,7 @@ func TestManyGuestsInTheirOrder(t *testing.T) {
 func TestLimitsOfTheClusterHold(t *testing.T) {
 	tree := resttest.NewTree(t)
 	tree.Put("datacenter.cfg", "max_workers: 7\n")
-	o := Options{Tree: tree.Dir, Node: "n1"}
+	o := Options{Tree: tree.Mount, Node: "n1"}
 	if n := o.workers(action{workers: 1}, task.Request{}); n != 7 {
 		t.Errorf("%d workers", n)
 	}
@@ -100,7 +99,7 @@ func TestEachGuestIsCheckedForTheUser(t *testing.T) {
 	tree.Put("nodes/n1/qemu-server/100.conf", "onboot: 1\n")
 	tree.Put("nodes/n1/qemu-server/101.conf", "onboot: 1\n")
 	used := make(chan string, 2)
-	o := Options{Tree: tree.Dir, Node: "n1", Logs: t.TempDir(), As: tree.Who.As, Use: func(_ context.Context, _, path string, c *method.Call) error {
+	o := Options{Tree: tree.Mount, Node: "n1", Logs: t.TempDir(), As: tree.Who.As, Use: func(_ context.Context, _, path string, c *method.Call) error {
 		used <- fmt.Sprint(path, " as ", c.Caller, ", may configure disks: ", c.Can("/vms/100", "VM.Config.Disk"))
 		return nil
 	}}

@@ -25,14 +25,13 @@ import (
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/txdir"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Files are the configurations of one kind of guest on one node. Tree, Node and Kind
 // are required.
 type Files struct {
-	Tree string // the cluster file system
+	Tree pvefs.Tree // a waiting one for tasks
 	Node string
 	Kind layout.Kind
 
@@ -53,11 +52,7 @@ type Files struct {
 	BeforeEffect func()
 
 	LockWait time.Duration // for a lock that another has; default ten seconds
-	Patience time.Duration // with a tree that is away; default a minute
 }
-
-// Impatient is the patience of those who would rather know.
-const Impatient = time.Nanosecond
 
 // lockWait is how long another program's lock on a guest is waited for, unless told.
 const lockWait = 10 * time.Second
@@ -103,7 +98,7 @@ func (f Files) Load(ctx context.Context, vmid uint32) (*guest.Config, error) {
 			content, err = moved, nil
 		}
 	}
-	if errors.Is(err, os.ErrNotExist) && !f.away(err) {
+	if errors.Is(err, os.ErrNotExist) && !f.Tree.IsUnavailable(err) {
 		return nil, Absent(f.Path(vmid))
 	}
 	if err != nil {
@@ -113,7 +108,7 @@ func (f Files) Load(ctx context.Context, vmid uint32) (*guest.Config, error) {
 }
 
 func (f Files) parse(vmid uint32, content string) (*guest.Config, error) {
-	c, problems := view.Dir(f.Tree).ParseGuest(f.Kind, vmid, content)
+	c, problems := view.Of(f.Tree).ParseGuest(f.Kind, vmid, content)
 	for _, problem := range problems {
 		if !problem.IsTolerated() {
 			return nil, fmt.Errorf("%s:%d: %s", f.Path(vmid), problem.Place.Line, strings.TrimSpace(problem.Error()))
@@ -156,7 +151,7 @@ func (f Files) edit(ctx context.Context, vmid uint32, change func(*guest.Config)
 		return updated, refusal
 	}
 	save := func(old, content []byte) error { return f.saveWithRecord(ctx, e, old, content) }
-	err := f.Patiently(ctx, func() error { return draft.EditBy(ctx, filepath.Join(f.Tree, e.path), update, save) })
+	err := f.Tree.Retry(ctx, func() error { return f.Tree.EditBy(ctx, e.path, update, save) })
 	if err != nil && refusal == nil {
 		err = f.about(vmid, err)
 	}
@@ -166,7 +161,7 @@ func (f Files) edit(ctx context.Context, vmid uint32, change func(*guest.Config)
 // applyChange returns the text that a change makes of a configuration, and notes its summaries.
 func (f Files) applyChange(e *pendingEdit, content []byte, change func(*guest.Config) error) ([]byte, error) {
 	if content == nil {
-		return nil, cmp.Or(f.present(), error(Absent(f.Path(e.vmid))))
+		return nil, cmp.Or(f.Tree.CheckMounted(f.Node), error(Absent(f.Path(e.vmid))))
 	}
 	c, err := f.parse(e.vmid, string(content))
 	if err != nil {
@@ -222,7 +217,7 @@ func (f Files) admit(c *guest.Config, old, content string) error {
 	if errs != nil {
 		return errors.Join(errs...)
 	}
-	return draft.Vouch(txdir.MountOf(f.Tree), []byte(content))
+	return f.Tree.Mount().Vouch([]byte(content))
 }
 
 func (f Files) about(vmid uint32, err error) error {
@@ -236,7 +231,7 @@ func (f Files) CheckFree(ctx context.Context, vmid uint32) error {
 		err = fmt.Errorf("%s %d already exists on node '%s'", guestkit.Noun(g.Kind), vmid, g.Node)
 	}
 	if err == nil {
-		err = f.Patiently(ctx, func() error { return view.Dir(f.Tree).CheckNewVMID(vmid) })
+		err = f.Tree.Retry(ctx, func() error { return view.Of(f.Tree).CheckNewVMID(vmid) })
 	}
 	if err != nil {
 		return fmt.Errorf("unable to create %s %d - %w", guestkit.Noun(f.Kind), vmid, err)
@@ -257,7 +252,7 @@ func (f Files) Create(ctx context.Context, c *guest.Config) error {
 	}
 	var earlier inventory.Record
 	if err == nil {
-		err = f.Patiently(ctx, func() (err error) { earlier, err = inventory.Load(f.Tree, c.VMID); return err })
+		err = f.Tree.Retry(ctx, func() (err error) { earlier, err = inventory.Load(f.Tree, c.VMID); return err })
 	}
 	if err == nil {
 		err = f.WithLock(ctx, c.VMID, func(held Files) error { return held.make(ctx, f.Path(c.VMID), text) })
@@ -282,7 +277,7 @@ func (f Files) ForgetVolumes(ctx context.Context, vmid uint32) error {
 
 func (f Files) forgetRecords(ctx context.Context, vmid uint32, forgetInventory func() error) error {
 	return f.WithLock(ctx, vmid, func(Files) error {
-		return f.Patiently(ctx, func() error {
+		return f.Tree.Retry(ctx, func() error {
 			return errors.Join(forgetInventory(), baseline.Forget(f.Tree, vmid), replica.Forget(f.Tree, vmid), replica.ForgetPair(f.Tree, vmid))
 		})
 	})
@@ -332,6 +327,5 @@ func (f Files) Lock(ctx context.Context, vmid uint32) (unlock func(), err error)
 // EditText changes any text of the tree as Edit does a configuration. A file that is
 // not there is nil before.
 func (f Files) EditText(ctx context.Context, path string, change func(text []byte) ([]byte, error)) error {
-	path = filepath.Join(f.Tree, path)
-	return f.Patiently(ctx, func() error { return draft.Edit(ctx, path, 0o640, change) })
+	return f.Tree.Retry(ctx, func() error { return f.Tree.Edit(ctx, path, change) })
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -13,14 +12,16 @@ import (
 	"etcpve/agents/kit/guests/inventory"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/guestlist"
+	"etcpve/fixtures/mounted"
 )
 
 // newFiles is a node with one VM.
 func newFiles(t *testing.T, content string) Files {
 	t.Helper()
-	f := Files{Tree: t.TempDir(), Node: "n1", Kind: layout.QEMU, Patience: Impatient}
-	must(t, os.MkdirAll(filepath.Join(f.Tree, "nodes/n1/qemu-server"), 0o755))
+	f := Files{Tree: pvefs.At(t.TempDir()), Node: "n1", Kind: layout.QEMU}
+	must(t, os.MkdirAll(f.Tree.Path("nodes/n1/qemu-server"), 0o755))
 	f.write(t, f.Path(100), content)
 	guestlist.Write(t, f.Tree)
 	return f
@@ -59,7 +60,8 @@ func TestEditIsMadeOnWhatIsThere(t *testing.T) {
 
 // TestNoEditIsLost lets tools, which know no lock of the node, and tasks write.
 func TestNoEditIsLost(t *testing.T) {
-	f := newFiles(t, "cores: 1\n")
+	f := Files{Tree: pvefs.At(mounted.Node(t, "n1")), Node: "n1", Kind: layout.QEMU}
+	f.write(t, f.Path(100), "cores: 1\n")
 	tasks := f
 	tasks.Locks = t.TempDir()
 	var all sync.WaitGroup

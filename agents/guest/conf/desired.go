@@ -45,7 +45,7 @@ func (f Files) ReadIn(v *view.View, vmid uint32) ([]byte, holder.Standing, error
 // whether the node has started the guest.
 func (f Files) HolderWatch(recorded func(vmid uint32) bool) reconcile.Watch {
 	watch := holder.Watch(f.Tree, f.Node, func(vmid uint32) bool {
-		home, _ := view.Dir(f.Tree).Exists(f.Path(vmid))
+		home, _ := view.Of(f.Tree).Exists(f.Path(vmid))
 		return home || recorded(vmid)
 	})
 	watch.KeepsBackoff = true // each start that fails claims and releases the guest

@@ -15,8 +15,8 @@ import (
 // It has the uid that the guest brings, unless that is "" or another guest has it. While an online
 // node could not read an identity, the guest gets none.
 func (f Files) Identify(ctx context.Context, vmid uint32, s *guest.Section, brought string) error {
-	return f.Patiently(ctx, func() error {
-		tree := view.Dir(f.Tree)
+	return f.Tree.Retry(ctx, func() error {
+		tree := view.Of(f.Tree)
 		if !tree.AllAnnounce(members.ProtocolPVE93) {
 			s.RemoveIdentity(f.Kind)
 			return nil

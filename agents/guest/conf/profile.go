@@ -11,7 +11,7 @@ import (
 
 // ApplyProfile gives the settings of a new guest the values of the profile that they name.
 func (f Files) ApplyProfile(s *guest.Section) error {
-	if err := view.Dir(f.Tree).ApplyProfile(f.Kind, s); err != nil {
+	if err := view.Of(f.Tree).ApplyProfile(f.Kind, s); err != nil {
 		return err
 	}
 	return s.ProfileError()
@@ -23,7 +23,7 @@ var copyingLocks = []string{guestkit.LockBackup, guestkit.LockClone, guestkit.Lo
 // reduce removes the values of the profile from a configuration that is about to be saved. Old is
 // its main section as it was loaded. Without its profile a guest can be edited, but not copied.
 func (f Files) reduce(c *guest.Config, old *guest.Section) error {
-	profiles, err := view.Dir(f.Tree).ProfilesFor(c.Main)
+	profiles, err := view.Of(f.Tree).ProfilesFor(c.Main)
 	if err != nil {
 		return err
 	}

@@ -7,13 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 
 	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
 )
 
 // PauseReplication ends the replication run of a guest, and keeps others from beginning until resume
@@ -24,7 +22,7 @@ func (f Files) PauseReplication(ctx context.Context, vmid uint32) (resume func()
 		return resume, err
 	}
 	var isInSync bool
-	err = f.Patiently(ctx, func() (err error) {
+	err = f.Tree.Retry(ctx, func() (err error) {
 		isInSync, err = f.hasCopyInSync(vmid)
 		return err
 	})
@@ -36,17 +34,17 @@ func (f Files) PauseReplication(ctx context.Context, vmid uint32) (resume func()
 
 // hasCopyInSync reports whether the record forbids this node to change the guest's volumes unmirrored.
 func (f Files) hasCopyInSync(vmid uint32) (bool, error) {
-	r, err := replica.Read(view.Dir(f.Tree), vmid)
+	r, err := replica.Read(view.Of(f.Tree), vmid)
 	return r.IsLiveOn(f.Node) && r.InSync() != "", err
 }
 
 // whyNotLive says why this node's volumes of a replicated guest are not those that it may run with.
 func (f Files) whyNotLive(vmid uint32) string {
-	r, err := replica.Read(view.Dir(f.Tree), vmid)
-	if err != nil && !f.away(err) && !errors.Is(err, os.ErrPermission) {
+	r, err := replica.Read(view.Of(f.Tree), vmid)
+	if err != nil && !f.Tree.IsUnavailable(err) && !errors.Is(err, os.ErrPermission) {
 		return err.Error()
 	}
-	return cmp.Or(r.WhyNotLive(f.Node), replica.Clearances(f.Locks).WhyWait(view.Dir(f.Tree), vmid))
+	return cmp.Or(r.WhyNotLive(f.Node), replica.Clearances(f.Locks).WhyWait(view.Of(f.Tree), vmid))
 }
 
 // An Admission is how HA keeps its guests off a node that would not be fenced.
@@ -96,6 +94,6 @@ func (f Files) MayStart(vmid uint32, planned []byte) bool {
 	if isInSync, err := f.hasCopyInSync(vmid); isInSync || err != nil {
 		return false
 	}
-	now, err := treefile.ReadFile(filepath.Join(f.Tree, f.CurrentPath(vmid)))
+	now, err := f.Tree.ReadFile(f.CurrentPath(vmid))
 	return err == nil && bytes.Equal(now, planned) && f.WhyNotAdmitted(vmid) == ""
 }

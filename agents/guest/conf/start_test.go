@@ -2,7 +2,6 @@ package conf
 
 import (
 	"os"
-	"path/filepath"
 	"testing"
 )
 
@@ -32,10 +31,10 @@ func TestAPlannedStartYieldsToTasks(t *testing.T) {
 		{"during its own task", "qmstart", "", true},
 	} {
 		path := "nodes/n1/tasks/UPID:n1:00000001:00000001:00000001:" + c.kind + ":100:root@pam:"
-		must(t, os.MkdirAll(filepath.Join(f.Tree, "nodes/n1/tasks"), 0o755))
+		must(t, os.MkdirAll(f.Tree.Path("nodes/n1/tasks"), 0o755))
 		f.write(t, path, "type: "+c.kind+"\nid: 100\n"+c.lines)
 		check(c.when, c.mayStart)
-		must(t, os.Remove(filepath.Join(f.Tree, path)))
+		must(t, os.Remove(f.Tree.Path(path)))
 	}
 	f.write(t, f.Path(100), planned+"lock: backup\n")
 	check("locked since the plan", false)

@@ -26,12 +26,12 @@ func (f Files) Guest(vmid uint32) layout.Guest {
 
 // Standing returns what the holder record of a guest means for this node.
 func (f Files) Standing(vmid uint32) (holder.Standing, error) {
-	return holder.StandingOf(view.Dir(f.Tree), f.Guest(vmid))
+	return holder.StandingOf(view.Of(f.Tree), f.Guest(vmid))
 }
 
 // CurrentPath is Path, unless this node holds the guest and its file was moved to another node.
 func (f Files) CurrentPath(vmid uint32) string {
-	v := view.Dir(f.Tree)
+	v := view.Of(f.Tree)
 	if home, _ := v.Exists(f.Path(vmid)); home {
 		return f.Path(vmid)
 	}
@@ -65,8 +65,8 @@ func (f Files) AwaitRelease(ctx context.Context, vmid uint32, blocks func(holdin
 	ctx, cancel := context.WithTimeout(ctx, releaseWait)
 	defer cancel()
 	for {
-		r, err := holding.Read(view.Dir(f.Tree), vmid)
-		if err != nil && f.away(err) || err == nil && (r.Node == "" || !blocks(r)) {
+		r, err := holding.Read(view.Of(f.Tree), vmid)
+		if err != nil && f.Tree.IsUnavailable(err) || err == nil && (r.Node == "" || !blocks(r)) {
 			return nil // without the tree, the caller can change nothing either
 		}
 		if wait.Sleep(ctx, releasePoll) != nil {
@@ -89,8 +89,8 @@ func (f Files) RefuseHeldElsewhere(ctx context.Context, vmid uint32) error {
 	}
 	for late := time.After(releaseWait); ; { // a replicated copy is not the guest's until it is activated
 		var r replica.Record
-		err := f.Patiently(ctx, func() (err error) {
-			r, err = replica.Read(view.Dir(f.Tree), vmid)
+		err := f.Tree.Retry(ctx, func() (err error) {
+			r, err = replica.Read(view.Of(f.Tree), vmid)
 			return err
 		})
 		if err != nil || r.IsLiveOn(f.Node) || len(r.Copies[f.Node].Volumes()) == 0 {
@@ -111,7 +111,7 @@ var owners = lazyregexp.New(`[:/](?:vm|subvol)-(\d+)-`)
 
 // whyStray says where a stray runs that has one of this guest's volumes open; "" if nowhere.
 func (f Files) whyStray(vmid uint32, text []byte) string {
-	v := view.Dir(f.Tree)
+	v := view.Of(f.Tree)
 	vmids := []uint32{vmid}
 	for _, m := range owners.FindAllSubmatch(text, -1) {
 		if owner, ok := layout.ParseVMID(string(m[1])); ok && !slices.Contains(vmids, owner) {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/holder"
@@ -13,7 +12,6 @@ import (
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
 )
 
 // MoveWithoutVolumes gives the file of a stopped guest to another node without a migration, so that
@@ -30,12 +28,12 @@ func (f Files) MoveWithoutVolumes(ctx context.Context, vmid uint32, to string, i
 	if !isFenced {
 		_ = f.AwaitRelease(ctx, vmid, holding.Record.Runs) // it may just have been stopped; if not, it is refused below
 	}
-	held, err := holding.Read(view.Dir(f.Tree), vmid)
+	held, err := holding.Read(view.Of(f.Tree), vmid)
 	if err != nil {
 		return err
 	}
 	from := cmp.Or(held.Node, g.Node)
-	members, err := view.Dir(f.Tree).Members()
+	members, err := view.Of(f.Tree).Members()
 	if err != nil {
 		return err
 	}
@@ -69,12 +67,12 @@ func (f Files) MoveWithoutVolumes(ctx context.Context, vmid uint32, to string, i
 
 // moveAndRelease renames the file of a locked guest, and removes its holder record unless refuse objects.
 func (f Files) moveAndRelease(ctx context.Context, g layout.Guest, to string, refuse func(holding.Record) error) error {
-	held, err := holding.Read(view.Dir(f.Tree), g.VMID) // a start may have come before the lock
+	held, err := holding.Read(view.Of(f.Tree), g.VMID) // a start may have come before the lock
 	if err = cmp.Or(err, refuse(held)); err != nil {
 		return err
 	}
 	if there := (layout.Guest{VMID: g.VMID, Node: to, Kind: g.Kind}); there != g {
-		if err := treefile.Rename(filepath.Join(f.Tree, g.Path()), filepath.Join(f.Tree, there.Path())); err != nil {
+		if err := f.Tree.Rename(g.Path(), there.Path()); err != nil {
 			return err
 		}
 	}

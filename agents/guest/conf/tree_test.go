@@ -2,12 +2,12 @@ package conf
 
 import (
 	"os"
-	"path/filepath"
 	"slices"
 	"syscall"
 	"testing"
 
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/guestlist"
 )
 
@@ -21,9 +21,9 @@ func must(t *testing.T, err error) {
 // newTree is a tree of two nodes with a VM and a container.
 func newTree(t *testing.T) Files {
 	t.Helper()
-	f := Files{Kind: layout.QEMU, Tree: t.TempDir(), Node: "n1"}
+	f := Files{Kind: layout.QEMU, Tree: pvefs.At(t.TempDir()), Node: "n1"}
 	for _, dir := range []string{"n1/qemu-server", "n2/qemu-server", "n2/lxc"} {
-		must(t, os.MkdirAll(filepath.Join(f.Tree, "nodes", dir), 0o755))
+		must(t, os.MkdirAll(f.Tree.Path("nodes", dir), 0o755))
 	}
 	f.write(t, "nodes/n1/qemu-server/100.conf", "scsi0: a")
 	f.write(t, "nodes/n2/lxc/101.conf", "rootfs: b")
@@ -33,7 +33,7 @@ func newTree(t *testing.T) Files {
 
 func (f Files) write(t *testing.T, path, text string) {
 	t.Helper()
-	must(t, os.WriteFile(filepath.Join(f.Tree, path), []byte(text), 0o644))
+	must(t, os.WriteFile(f.Tree.Path(path), []byte(text), 0o644))
 }
 
 func TestConfigurationsAreOfOneMoment(t *testing.T) {
@@ -60,8 +60,8 @@ func TestWorkIsRepeatedAfterAShortLossOfQuorum(t *testing.T) {
 		t.Skip("needs root: other users are also refused for lack of rights")
 	}
 	f := newTree(t)
-	var next error = &os.PathError{Op: "open", Path: f.Tree + "/power/100", Err: syscall.EACCES}
-	must(t, f.Patiently(t.Context(), func() (err error) {
+	var next error = &os.PathError{Op: "open", Path: f.Tree.Path("power/100"), Err: syscall.EACCES}
+	must(t, f.Tree.Waiting(t.Context(), pvefs.RestartTimeout).Retry(t.Context(), func() (err error) {
 		err, next = next, nil
 		return err
 	}))

@@ -13,7 +13,7 @@ import (
 
 // Unlock is "qm unlock": it removes the "lock" line of a guest, and frees the guest from tasks whose repair has failed.
 func (f Files) Unlock(ctx context.Context, vmid uint32) error {
-	nodes, err := view.Dir(f.Tree).List("nodes")
+	nodes, err := view.Of(f.Tree).List("nodes")
 	for _, node := range slices.DeleteFunc(nodes, func(name string) bool { return !layout.IsNodeName(name) }) {
 		err = errors.Join(err, task.GiveUpFailedRepairs(f.Tree, node, vmid))
 	}

@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -22,15 +21,16 @@ import (
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // An Agent moves the memberships of deleted guests into their entries, has expired entries
 // emptied, and keeps the trash from filling the tree. Its keys are VMIDs and usageKey.
 type Agent struct {
-	Tree, Node string
-	Notify     func(context.Context, notification.Event) error
-	Log        *slog.Logger
+	Tree   pvefs.Tree
+	Node   string
+	Notify func(context.Context, notification.Event) error
+	Log    *slog.Logger
 
 	loop   *reconcile.Loop
 	warned time.Time // only the run of usageKey uses it
@@ -126,8 +126,8 @@ func (a *Agent) Observe(ctx context.Context, key string, _ Desired) (o Observed,
 	if key != usageKey {
 		return o, nil
 	}
-	m, err := view.Dir(a.Tree).Members()
-	if err == nil && a.answersFor(view.Dir(a.Tree), "", m) {
+	m, err := view.Of(a.Tree).Members()
+	if err == nil && a.answersFor(view.Of(a.Tree), "", m) {
 		o.Usage, err = Measure(trash.Dir(ctx, a.Tree))
 	}
 	return o, err
@@ -226,7 +226,7 @@ func (a *Agent) storeUnlessRenumbered(bin trash.Bin, e trash.Entry) error {
 		return bin.Store(e)
 	}
 	recent := slices.DeleteFunc(slices.Clone(guests), func(g layout.Guest) bool {
-		info, err := treefile.Stat(filepath.Join(a.Tree, g.Path()))
+		info, err := a.Tree.Stat(g.Path())
 		return err != nil || e.Time.Sub(info.ModTime()) > trash.RenumberWindow
 	})
 	if followed, err := bin.FollowEarlierCopy(e, recent); followed {

@@ -16,13 +16,13 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/guestlist"
 	"etcpve/plugins/storage/dir"
 )
 
 // add stores an entry of guest vmid that is a number of days old.
-func add(t *testing.T, tree string, vmid uint32, days int, e trash.Entry, config string) {
+func add(t *testing.T, tree pvefs.Tree, vmid uint32, days int, e trash.Entry, config string) {
 	t.Helper()
 	e.Guest, e.Time, e.State = layout.Guest{VMID: vmid, Node: "n1", Kind: layout.QEMU}, time.Now().AddDate(0, 0, -days), trash.Stored
 	if _, err := trash.Dir(t.Context(), tree).Add(e, []byte(config), nil); err != nil {
@@ -30,9 +30,9 @@ func add(t *testing.T, tree string, vmid uint32, days int, e trash.Entry, config
 	}
 }
 
-func put(t *testing.T, tree, name, text string) {
+func put(t *testing.T, tree pvefs.Tree, name, text string) {
 	t.Helper()
-	if err := draft.Save(filepath.Join(tree, name), []byte(text), 0o600); err != nil {
+	if err := tree.Save(name, []byte(text)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -40,13 +40,13 @@ func put(t *testing.T, tree, name, text string) {
 // newTree returns a directory like the tree of the single node n1, without guests.
 func newTree(t *testing.T) string {
 	t.Helper()
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	guestlist.WriteSingleNode(t, tree)
-	return tree
+	return tree.Dir()
 }
 
 // planned returns the verbs of the agent's plan, each with its VMID.
-func planned(t *testing.T, tree, key string) string {
+func planned(t *testing.T, tree pvefs.Tree, key string) string {
 	t.Helper()
 	a := New(Agent{Tree: tree, Node: "n1", Log: slog.New(slog.DiscardHandler)})
 	d, e1 := a.Desired(trash.Dir(t.Context(), tree).View, key)
@@ -62,7 +62,7 @@ func planned(t *testing.T, tree, key string) string {
 }
 
 func TestOnlyWhatWasDestroyedExpires(t *testing.T) {
-	tree := newTree(t)
+	tree := pvefs.At(newTree(t))
 	add(t, tree, 100, 8, trash.Entry{Reason: trash.Removed}, "")
 	add(t, tree, 101, 6, trash.Entry{Reason: trash.Destroyed}, "")
 	add(t, tree, 102, 8, trash.Entry{Reason: trash.Destroyed}, "")
@@ -78,7 +78,7 @@ func TestOnlyWhatWasDestroyedExpires(t *testing.T) {
 }
 
 func TestALargeTrashWarnsAndThenShrinks(t *testing.T) {
-	tree := newTree(t)
+	tree := pvefs.At(newTree(t))
 	for i, want := range []string{"", "", "warn 0", "warn 0", "warn 0, shrink 100"} {
 		add(t, tree, uint32(100+i), 10-i, trash.Entry{Reason: trash.Removed}, strings.Repeat("#", 900<<10))
 		if got := planned(t, tree, usageKey); got != want {
@@ -100,7 +100,7 @@ func (p onPaths) Check(_ method.Caller, path string, _ ...string) error {
 func (p onPaths) CheckAny(c method.Caller, path string, _ ...string) error { return p.Check(c, path) }
 
 func TestRightsOnAVMIDDoNotReachItsEarlierGuest(t *testing.T) {
-	tree := newTree(t)
+	tree := pvefs.At(newTree(t))
 	const volume = "sh:100/vm-100-disk-0.raw"
 	put(t, tree, "storage.cfg", "dir: sh\n\tpath "+t.TempDir()+"\n\tcontent images\n")
 	put(t, tree, "user.cfg", "user:ann@pve:1:0::::::\ngroup:guests:ann@pve::\n")
@@ -130,7 +130,7 @@ func TestRightsOnAVMIDDoNotReachItsEarlierGuest(t *testing.T) {
 
 func TestSharedVolumesOfAFormerMemberAreKept(t *testing.T) {
 	for nodes, wantKept := range map[string]bool{`"n1": {}, "n3": {}`: false, `"n3": {}`: true} {
-		tree, shared := newTree(t), t.TempDir()
+		tree, shared := pvefs.At(newTree(t)), t.TempDir()
 		disk := filepath.Join(shared, "images/100/vm-100-disk-0.raw")
 		if err := errors.Join(os.MkdirAll(filepath.Dir(disk), 0o755), os.WriteFile(disk, make([]byte, 512), 0o600)); err != nil {
 			t.Fatal(err)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -20,7 +19,6 @@ import (
 	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/tasks"
-	"etcpve/cfs/layout/treefile"
 )
 
 // A Domain is the trash as it is asked about on one node.
@@ -113,7 +111,7 @@ func (d Domain) restore(ctx context.Context, c *method.Call) error {
 	if kept, _ := bin.View.Exists(e.ConfigPath()); !kept {
 		return fmt.Errorf("trash entry %s no longer has a configuration: restore it from .history or from a backup", e.ID())
 	}
-	err = treefile.RenameExclusive(filepath.Join(tree, e.ConfigPath()), filepath.Join(tree, e.Path()))
+	err = tree.RenameExclusive(e.ConfigPath(), e.Path())
 	if errors.Is(err, unix.EEXIST) {
 		return fmt.Errorf("the VMID %d is now used by another guest: renumber or destroy that guest first", e.VMID)
 	}

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io/fs"
-	"path/filepath"
+	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -12,18 +12,17 @@ import (
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/format/vmlist"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
-	"etcpve/cfs/layout/txdir"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // All returns the guests of the cluster whose file system is at tree, each where it is
 // at one moment. Who looks into the directories of the nodes one after the other may
 // see a guest that moves meanwhile nowhere, and would take it for deleted.
-func All(tree string) ([]layout.Guest, error) {
-	if txdir.IsOfMethod(tree) { // a transaction has no list, but no guest moves in it by itself
-		return view.Dir(tree).Guests()
+func All(tree pvefs.Tree) ([]layout.Guest, error) {
+	if tree.IsAtomic() { // a transaction has no list, but no guest moves in it by itself
+		return view.Of(tree).Guests()
 	}
-	text, err := treefile.ReadFile(filepath.Join(tree, vmlist.File))
+	text, err := tree.ReadFile(vmlist.File)
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +48,7 @@ type parsedList struct {
 
 // Filed returns the VMIDs for which a directory has a file with one of the endings; none if it is missing.
 func Filed(dir string, endings ...string) (vmids []uint32, err error) {
-	entries, err := treefile.ReadDir(dir)
+	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

@@ -11,39 +11,36 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
-	"etcpve/cfs/layout/txdir"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Update changes the record of a guest if change returns true, and reports whether it did. change
 // is called again if somebody else was quicker. A record without a node is removed.
-func Update(ctx context.Context, tree string, vmid uint32, change func(*holding.Record) bool) (changed bool, err error) {
-	path := filepath.Join(tree, holding.Path(vmid))
+func Update(ctx context.Context, tree pvefs.Tree, vmid uint32, change func(*holding.Record) bool) (changed bool, err error) {
+	path := holding.Path(vmid)
 	for ctx.Err() == nil {
-		before, err := treefile.ReadFile(path)
+		before, err := tree.ReadFile(path)
 		if errors.Is(err, os.ErrNotExist) {
 			err = makeDir(tree)
 		}
 		if err != nil {
 			return false, fmt.Errorf("cannot read or write the record in .holders that says which node runs the guest: %w", err)
 		}
-		r, err := holding.Parse(before).InForce(view.Dir(tree))
+		r, err := holding.Parse(before).InForce(view.Of(tree))
 		if err != nil || !change(&r) {
 			return false, err
 		}
-		if err = draft.SaveOver(path, before, r.Format(before), 0o640); err == nil {
-			if r.Node == "" && !txdir.IsOfMethod(tree) { // a transaction would remove the record as it was, which is refused
-				_ = treefile.Remove(path) // the file system refuses if another node has claimed it meanwhile
+		if err = tree.SaveOver(path, before, r.Format(before)); err == nil {
+			if r.Node == "" && !tree.IsAtomic() { // a transaction would remove the record as it was, which is refused
+				_ = tree.Remove(path) // the file system refuses if another node has claimed it meanwhile
 			}
 			return true, nil
 		}
-		if now, _ := treefile.ReadFile(path); !errors.Is(err, draft.ErrChanged) && (now == nil || bytes.Equal(now, before)) {
+		if now, _ := tree.ReadFile(path); !errors.Is(err, pvefs.ErrChanged) && (now == nil || bytes.Equal(now, before)) {
 			return false, fmt.Errorf("cannot read or write the record in .holders that says which node runs the guest: %w", err)
 		}
 	}
@@ -51,15 +48,14 @@ func Update(ctx context.Context, tree string, vmid uint32, change func(*holding.
 }
 
 // makeDir creates the directory of the records, but not on a bare mount point.
-func makeDir(tree string) error {
-	dir := filepath.Join(tree, holding.Dir)
-	if _, err := treefile.Stat(dir); err == nil {
+func makeDir(tree pvefs.Tree) error {
+	if _, err := tree.Stat(holding.Dir); err == nil {
 		return nil
 	}
-	if _, err := treefile.Stat(filepath.Join(tree, "nodes")); err != nil {
+	if _, err := tree.Stat("nodes"); err != nil {
 		return err
 	}
-	if err := treefile.Mkdir(dir, 0o755); !errors.Is(err, os.ErrExist) {
+	if err := tree.Mkdir(holding.Dir); !errors.Is(err, os.ErrExist) {
 		return err
 	}
 	return nil
@@ -67,7 +63,7 @@ func makeDir(tree string) error {
 
 // Claim makes a node the holder of a guest that it runs or is about to start. It returns false if
 // the guest is held elsewhere.
-func Claim(ctx context.Context, tree string, g layout.Guest, volumes []string) (bool, error) {
+func Claim(ctx context.Context, tree pvefs.Tree, g layout.Guest, volumes []string) (bool, error) {
 	return Update(ctx, tree, g.VMID, func(r *holding.Record) bool {
 		if r.IsElsewhere(g.Node) {
 			return false
@@ -78,7 +74,7 @@ func Claim(ctx context.Context, tree string, g layout.Guest, volumes []string) (
 }
 
 // Release removes the record of a guest if it names a node.
-func Release(ctx context.Context, tree string, vmid uint32, node string) error {
+func Release(ctx context.Context, tree pvefs.Tree, vmid uint32, node string) error {
 	_, err := Update(ctx, tree, vmid, func(r *holding.Record) bool {
 		held := r.Node == node
 		*r = holding.Record{}
@@ -88,9 +84,9 @@ func Release(ctx context.Context, tree string, vmid uint32, node string) error {
 }
 
 // RemoveIfReleased removes the empty record that a release in a transaction has left.
-func RemoveIfReleased(ctx context.Context, tree string, vmid uint32) error {
+func RemoveIfReleased(ctx context.Context, tree pvefs.Tree, vmid uint32) error {
 	_, err := Update(ctx, tree, vmid, func(r *holding.Record) bool {
-		_, missing := treefile.Stat(filepath.Join(tree, holding.Path(vmid)))
+		_, missing := tree.Stat(holding.Path(vmid))
 		return r.Node == "" && missing == nil
 	})
 	return err
@@ -98,17 +94,17 @@ func RemoveIfReleased(ctx context.Context, tree string, vmid uint32) error {
 
 // Announce tells the cluster that a node has records for all its running guests of a kind, and
 // which of them are strays.
-func Announce(tree, node string, kind layout.Kind, strays []uint32) error {
+func Announce(tree pvefs.Tree, node string, kind layout.Kind, strays []uint32) error {
 	var text []byte
 	for _, vmid := range strays {
 		text = fmt.Appendln(text, vmid)
 	}
-	path := filepath.Join(tree, holding.MarkerPath(node, kind))
-	if now, err := treefile.ReadFile(path); err == nil && bytes.Equal(now, text) {
+	path := holding.MarkerPath(node, kind)
+	if now, err := tree.ReadFile(path); err == nil && bytes.Equal(now, text) {
 		return nil
 	}
 	if err := makeDir(tree); err != nil {
 		return err
 	}
-	return draft.Save(path, text, 0o640)
+	return tree.Save(path, text)
 }

@@ -2,13 +2,12 @@ package holder
 
 import (
 	"fmt"
-	"path/filepath"
 
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Standing is what a guest's record means for one node.
@@ -61,7 +60,7 @@ const Hibernated = "a hibernated guest cannot be migrated; move its file back an
 // WhyElsewhere is Describe with what happens next. lock is that of the guest's configuration.
 func WhyElsewhere(v *view.View, r holding.Record, vmid uint32, lock string) string {
 	where := Describe(r, vmid)
-	switch members, err := v.MembersIfMounted(); {
+	switch members, err := v.Members(); {
 	case err != nil:
 		return where
 	case members.Cluster && !members.Nodes[r.Node].Online:
@@ -105,13 +104,13 @@ func (s Standing) Report(r *reconcile.Report, alive bool) {
 
 // Watch makes the records of a node's guests keys of its agent. concerns reports whether a guest
 // is configured or runs on the node.
-func Watch(tree, node string, concerns func(vmid uint32) bool) reconcile.Watch {
+func Watch(tree pvefs.Tree, node string, concerns func(vmid uint32) bool) reconcile.Watch {
 	return reconcile.Watch{Dir: holding.Dir, Unlisted: true, Key: func(name string) (string, bool) {
 		vmid, ok := layout.ParseVMID(name)
 		if !ok || concerns(vmid) {
 			return name, ok
 		}
-		text, _ := treefile.ReadFile(filepath.Join(tree, holding.Path(vmid))) // a record that is gone names no node
+		text, _ := tree.ReadFile(holding.Path(vmid)) // a record that is gone names no node
 		return name, holding.Parse(text).Node == node
 	}}
 }

@@ -2,22 +2,22 @@ package job
 
 import (
 	"os"
-	"path/filepath"
 	"testing"
 
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/plugins/storage/dir"
 )
 
 func TestLimitsComeFromWhoeverKnowsBest(t *testing.T) {
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	for name, text := range map[string]string{
 		"datacenter.cfg": "keyboard: de\nbwlimit: clone=300,default=900\n",
 		"storage.cfg":    "dir: slow\n\tpath /a\n\tbwlimit move=100,default=200\n\ndir: plain\n\tpath /b\n",
 	} {
-		if err := os.WriteFile(filepath.Join(tree, name), []byte(text), 0o644); err != nil {
+		if err := os.WriteFile(tree.Path(name), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -112,7 +112,7 @@ var baseNames = strings.NewReplacer("vm-", "base-", "subvol-", "basevol-")
 func (j Job) claim(ctx context.Context, purpose, storageID string) func(name string) error {
 	return func(name string) error {
 		j.NoteEffect()
-		return j.Patiently(ctx, func() error { return j.Log.Claim(purpose, storage.ID{Storage: storageID, Name: name}.String()) })
+		return j.Tree.Retry(ctx, func() error { return j.Log.Claim(purpose, storage.ID{Storage: storageID, Name: name}.String()) })
 	}
 }
 
@@ -280,12 +280,12 @@ func DiskContent(kind layout.Kind) string {
 
 // MarkBackedUp has new volumes of a container backed up unless their lines say otherwise.
 func (j Job) MarkBackedUp(ctx context.Context, vmid uint32, volumes ...string) error {
-	return j.Patiently(ctx, func() error { return inventory.MarkBackedUp(ctx, j.Tree, j.Kind, vmid, volumes...) })
+	return j.Tree.Retry(ctx, func() error { return inventory.MarkBackedUp(ctx, j.Tree, j.Kind, vmid, volumes...) })
 }
 
 // WithBackupDefaults returns settings of the task's guest as a backup sees them; see guest.WithBackupDefaults.
 func (j Job) WithBackupDefaults(ctx context.Context, s *guest.Section) (stated *guest.Section, err error) {
-	err = j.Patiently(ctx, func() (err error) {
+	err = j.Tree.Retry(ctx, func() (err error) {
 		stated, err = inventory.WithBackupDefaults(j.Tree, j.Kind, j.VMID, s)
 		return err
 	})

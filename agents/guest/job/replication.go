@@ -64,7 +64,7 @@ func (j Job) keepLastCopyInSync(ctx context.Context, vmid uint32) (restore func(
 // FindVolumeFaults returns, by volume, the replicated volumes of a stopped and unlocked guest that are gone
 // or have shrunk, unless the record says so already. It reads no data.
 func (j Job) FindVolumeFaults(ctx context.Context) map[string]replica.SourceFault {
-	r, err := replica.Read(view.Dir(j.Tree), j.VMID)
+	r, err := replica.Read(view.Of(j.Tree), j.VMID)
 	if err != nil || len(r.Copies) == 0 || !r.IsLiveOn(j.Node) { // no run begins while the record cannot be read
 		return nil
 	}

@@ -34,7 +34,7 @@ func (j Job) ShutDown(ctx context.Context, guest Stopper, timeout time.Duration,
 	timeout = max(timeout, leastTimeout)
 	var s *power.Shutdown
 	since, err := power.Begin(ctx, j.Tree, j.VMID, func() error {
-		return j.Patiently(ctx, func() (err error) {
+		return j.Tree.Retry(ctx, func() (err error) {
 			s, err = guest.Shutdowns().Begin(j.VMID, timeout, force)
 			return err
 		})
@@ -77,7 +77,7 @@ func (j Job) cancelShutdown(ctx context.Context, guest Stopper, s *power.Shutdow
 		return err
 	}
 	defer unlock()
-	return j.Patiently(ctx, func() error {
+	return j.Tree.Retry(ctx, func() error {
 		if running, err := guest.Running(ctx, j.VMID); err != nil || !running {
 			return err
 		}
@@ -116,7 +116,7 @@ func (j Job) StopAtOnce(ctx context.Context) error {
 		unlock()
 	}
 	isRunning, e1 := j.Running(ctx, j.VMID)
-	wanted, e2 := view.Dir(j.Tree).Power(j.VMID)
+	wanted, e2 := view.Of(j.Tree).Power(j.VMID)
 	if err := errors.Join(e1, e2); err != nil || !isRunning || wanted != string(power.Stopped) {
 		return err
 	}

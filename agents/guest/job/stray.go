@@ -79,7 +79,7 @@ func (j Job) endOnHolder(ctx context.Context, what string, r holding.Record) err
 		id = r.RunsAs
 	}
 	if what == "stop" && r.RunsAs != 0 || !r.Runs() { // or it would start here next
-		if err := j.Patiently(ctx, func() error { return power.WriteIfConfigured(j.Tree, j.VMID, power.Stopped) }); err != nil || !r.Runs() {
+		if err := j.Tree.Retry(ctx, func() error { return power.WriteIfConfigured(j.Tree, j.VMID, power.Stopped) }); err != nil || !r.Runs() {
 			return err
 		}
 	}

@@ -11,14 +11,15 @@ import (
 
 	"etcpve/agents/guest/conf"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestAStartWaitsUntilAnArrivedGuestIsUnlocked(t *testing.T) {
 	const file, tunnel = "nodes/n1/qemu-server/100.conf", "nodes/n1/tasks/UPID:n1:00000001:00000001:00000001:qmtunnel:100:root@pam:"
 	synctest.Test(t, func(t *testing.T) {
-		j := Job{Files: conf.Files{Tree: t.TempDir(), Node: "n1", Kind: layout.QEMU}, VMID: 100}
+		j := Job{Files: conf.Files{Tree: pvefs.At(t.TempDir()), Node: "n1", Kind: layout.QEMU}, VMID: 100}
 		write := func(name, text string) {
-			path := filepath.Join(j.Tree, name)
+			path := j.Tree.Path(name)
 			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)); err != nil {
 				t.Fatal(err)
 			}

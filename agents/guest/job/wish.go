@@ -302,7 +302,7 @@ func (j Job) CopyRequest(ctx context.Context, vmid uint32, storageID string, v g
 
 // NeedsRaw reports whether a new volume for a drive has to be raw: older nodes start no TPM from another format.
 func (j Job) NeedsRaw(v guest.Volume) bool {
-	return v.Bus == "tpmstate" && !view.Dir(j.Tree).AllAnnounce(members.ProtocolPVE93)
+	return v.Bus == "tpmstate" && !view.Of(j.Tree).AllAnnounce(members.ProtocolPVE93)
 }
 
 // FormatFor is the format that was asked for, or the source's if the target keeps files as well.

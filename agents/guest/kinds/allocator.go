@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -28,7 +27,7 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // user is in whose name the tasks are: who may write the file may have its disks.
@@ -41,8 +40,8 @@ const user = "root@pam"
 //
 // It looks after the guests of one node. All exported fields are required.
 type Allocator struct {
-	Tree    string // where the cluster file system is mounted
-	Node    string // the local node
+	Tree    pvefs.Tree // where the cluster file system is mounted
+	Node    string     // the local node
 	Kinds   []layout.Kind
 	Locks   string // directory of the node's locks of guests
 	Catalog storage.Catalog
@@ -159,7 +158,7 @@ func (a *Allocator) Desired(v *view.View, key string) (w Wanted, err error) {
 }
 
 func (a *Allocator) tracker(kind layout.Kind) tracker.Tracker {
-	return tracker.Tracker{Files: conf.Files{Tree: a.Tree, Node: a.Node, Kind: kind, Locks: a.Locks, Patience: conf.Impatient}, Catalog: a.Catalog}
+	return tracker.Tracker{Files: conf.Files{Tree: a.Tree, Node: a.Node, Kind: kind, Locks: a.Locks}, Catalog: a.Catalog}
 }
 
 // Observe reads the guest's record.
@@ -170,7 +169,7 @@ func (a *Allocator) Observe(_ context.Context, key string, w Wanted) (t Tracked,
 		paths = append(paths, layout.Guest{VMID: vmid, Node: a.Node, Kind: kind}.Path())
 	}
 	for _, path := range paths {
-		if info, err := treefile.Stat(filepath.Join(a.Tree, path)); err == nil && !w.Unsaved {
+		if info, err := a.Tree.Stat(path); err == nil && !w.Unsaved {
 			t.Files += fmt.Sprint(info.ModTime().UnixNano(), "/", info.Size(), " ")
 		}
 	}

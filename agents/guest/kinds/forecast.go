@@ -17,7 +17,7 @@ import (
 // Forecast takes the guest's record for updated, so that a plan shows the steps that follow.
 func (a *Allocator) Forecast(w Wanted) Wanted {
 	if w.Config != nil {
-		w.Config, w.forecast = tracker.Forecast(view.Dir(a.Tree), w.Config), true
+		w.Config, w.forecast = tracker.Forecast(view.Of(a.Tree), w.Config), true
 	}
 	return w
 }

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 
 	"etcpve/agents/guest/job"
@@ -18,7 +17,7 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Kind is a kind of guest on one node. To make one costs nothing and touches nothing.
@@ -85,7 +84,7 @@ func (t Table) Runners() map[layout.Kind]Runner {
 
 // Tasks are those of all kinds on a node. Where kinds call a task alike, as "resize", it
 // is done by the kind of its guest.
-func (t Table) Tasks(tree, node string) (Tasks, error) {
+func (t Table) Tasks(tree pvefs.Tree, node string) (Tasks, error) {
 	handlers, repairs := map[string]byKind{}, map[string]byKind{}
 	for _, name := range t.Names() {
 		tasks, err := t[name].Tasks()
@@ -110,7 +109,7 @@ func add(all map[string]byKind, kind layout.Kind, some map[string]task.Handler) 
 	}
 }
 
-func choose(all map[string]byKind, tree, node string) map[string]task.Handler {
+func choose(all map[string]byKind, tree pvefs.Tree, node string) map[string]task.Handler {
 	chosen := map[string]task.Handler{}
 	for what, kinds := range all {
 		chosen[what] = func(ctx context.Context, r task.Request, log *task.Log) error {
@@ -126,14 +125,14 @@ func choose(all map[string]byKind, tree, node string) map[string]task.Handler {
 
 // of returns the kind whose guest a task is about. Of a guest that is not there, any kind
 // says so, and finds what it had made.
-func (k byKind) of(tree, node, id string) (layout.Kind, error) {
+func (k byKind) of(tree pvefs.Tree, node, id string) (layout.Kind, error) {
 	names := slices.Sorted(maps.Keys(k))
 	if len(names) == 1 {
 		return names[0], nil
 	}
 	vmid, _ := layout.ParseVMID(id) // the task says that it is none
 	for _, kind := range names {
-		_, err := treefile.Stat(filepath.Join(tree, layout.Guest{VMID: vmid, Node: node, Kind: kind}.Path()))
+		_, err := tree.Stat(layout.Guest{VMID: vmid, Node: node, Kind: kind}.Path())
 		if err == nil {
 			return kind, nil
 		}

@@ -20,6 +20,7 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/guestlist"
 )
 
@@ -71,7 +72,7 @@ func (k toy) Tasks() (Tasks, error) {
 
 // TestASecondKindBringsOnlyItsOwn has the node do with two kinds what it does with one.
 func TestASecondKindBringsOnlyItsOwn(t *testing.T) {
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	for path, text := range map[string]string{
 		"nodes/n1/qemu-server/100.conf": "onboot: 1\nstartup: order=1\n",
 		"nodes/n1/lxc/101.conf":         "onboot: 1\nstartup: order=2\n",
@@ -81,7 +82,7 @@ func TestASecondKindBringsOnlyItsOwn(t *testing.T) {
 		".status/nodes/n1/lxc/101.conf":         "guest: running\n",
 		".status/nodes/n1/qemu-server/102.conf": "guest: running\n",
 	} {
-		path = filepath.Join(tree, path)
+		path = tree.Path(path)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o640)); err != nil {
 			t.Fatal(err)
 		}
@@ -155,7 +156,7 @@ func TestASecondKindBringsOnlyItsOwn(t *testing.T) {
 	if err != nil || c.Snapshots["before"] == nil {
 		t.Errorf("the container has no snapshot: %v", err)
 	}
-	if _, err := os.Stat(filepath.Join(tree, "nodes/n1/qemu-server/102.conf")); !os.IsNotExist(err) {
+	if _, err := os.Stat(tree.Path("nodes/n1/qemu-server/102.conf")); !os.IsNotExist(err) {
 		t.Errorf("VM 102 is still there: %v", err)
 	}
 }

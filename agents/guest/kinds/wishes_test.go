@@ -17,17 +17,17 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/inventoryfile"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // agent looks after the VMs of a node n1.
-func agent(tree string, log *slog.Logger) *Allocator {
+func agent(tree pvefs.Tree, log *slog.Logger) *Allocator {
 	return &Allocator{Tree: tree, Node: "n1", Kinds: []layout.Kind{layout.QEMU}, Catalog: storage.Catalog{Tree: tree, Node: "n1"}, Log: log}
 }
 
 func TestAGuestWithoutAnIdentityGetsOne(t *testing.T) {
 	conf, _ := guest.Parse(layout.QEMU, 100, "memory: 32\n")
-	if got, want := fmt.Sprint(agent("", nil).Plan(Wanted{Config: conf}, Tracked{})), "[record the guest's volumes and addresses]"; got != want {
+	if got, want := fmt.Sprint(agent(pvefs.Tree{}, nil).Plan(Wanted{Config: conf}, Tracked{})), "[record the guest's volumes and addresses]"; got != want {
 		t.Errorf("plan %s, want %s", got, want)
 	}
 }
@@ -52,7 +52,7 @@ func TestPlanAsksForWhatIsNotThereYet(t *testing.T) {
 			known := inventory.Summarize(conf)
 			known.Identity[inventoryfile.IDKey] = "some"
 			tracked := Tracked{Record: inventory.Record{Volumes: known.Volumes, Drives: known.Drives, Identity: known.Identity}}
-			if got := strings.Trim(fmt.Sprint(agent("", nil).Plan(Wanted{Config: conf}, tracked)), "[]"); got != c.want {
+			if got := strings.Trim(fmt.Sprint(agent(pvefs.Tree{}, nil).Plan(Wanted{Config: conf}, tracked)), "[]"); got != c.want {
 				t.Errorf("plan %q, want %q", got, c.want)
 			}
 		})
@@ -62,9 +62,9 @@ func TestPlanAsksForWhatIsNotThereYet(t *testing.T) {
 // TestAWishIsAskedForOnce has a task agent beside it, whose only verb notes what
 // it is asked for and puts a name into the file, as the real one does.
 func TestAWishIsAskedForOnce(t *testing.T) {
-	tree := t.TempDir()
-	conf := filepath.Join(tree, "nodes/n1/qemu-server/100.conf")
-	for _, dir := range []string{filepath.Dir(conf), filepath.Join(tree, task.Dir("n1"))} {
+	tree := pvefs.At(t.TempDir())
+	conf := "nodes/n1/qemu-server/100.conf"
+	for _, dir := range []string{tree.Path(filepath.Dir(conf)), tree.Path(task.Dir("n1"))} {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -77,7 +77,7 @@ func TestAWishIsAskedForOnce(t *testing.T) {
 			mu.Lock()
 			defer mu.Unlock()
 			asked = append(asked, r.ID+" scsi1="+r.Params["scsi1"])
-			return draft.Save(conf, []byte("scsi1: local:100/vm-100-disk-0.qcow2\n"), 0o640)
+			return tree.Save(conf, []byte("scsi1: local:100/vm-100-disk-0.qcow2\n"))
 		},
 	}})
 	if err != nil {
@@ -94,11 +94,11 @@ func TestAWishIsAskedForOnce(t *testing.T) {
 			}
 		})
 	}
-	if err := draft.Save(conf, []byte("scsi1: local:32,discard=on\n"), 0o640); err != nil {
+	if err := tree.Save(conf, []byte("scsi1: local:32,discard=on\n")); err != nil {
 		t.Fatal(err)
 	}
 	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(10 * time.Millisecond) {
-		text, _ := os.ReadFile(conf)
+		text, _ := os.ReadFile(tree.Path(conf))
 		if strings.Contains(string(text), "vm-100-disk-0") {
 			break
 		}

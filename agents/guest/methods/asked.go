@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"etcpve/agents/guest/guestkit"
@@ -15,7 +14,6 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
 )
 
 // An Asked is a call about a guest that there is.
@@ -104,7 +102,7 @@ func (a *Asked) ByRunState(refusal error) error { return cmp.Or(a.Domain.passOn(
 
 // services are what HA looks after.
 func (a *Asked) services() (resources.Services, error) {
-	text, err := treefile.ReadFile(filepath.Join(a.Domain.Tree, resources.File))
+	text, err := a.Domain.Tree.ReadFile(resources.File)
 	if os.IsNotExist(err) {
 		err = nil
 	}

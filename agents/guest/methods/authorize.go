@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 
 	"etcpve/agents/guest/edit"
@@ -17,7 +16,6 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/user"
-	"etcpve/cfs/layout/treefile"
 )
 
 // authorizeChange authorizes the configuration that a change of settings would leave.
@@ -105,7 +103,7 @@ func (a *Asked) MayCreate(ctx context.Context, restores bool) (j privilege.Autho
 
 // inPool reports whether the guest is a member of a pool.
 func (a *Asked) inPool(name string) bool {
-	text, _ := treefile.ReadFile(filepath.Join(a.Domain.Tree, user.File)) // without it there are no pools
+	text, _ := a.Domain.Tree.ReadFile(user.File) // without it there are no pools
 	return slices.Contains(guestkit.PoolMembers(string(text), name), a.Guest.VMID)
 }
 

@@ -30,7 +30,7 @@ func (d Domain) list(ctx context.Context, c *method.Call) (any, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	strays, err := holding.Strays(files.Dir(d.Tree))
+	strays, err := holding.Strays(files.Of(d.Tree))
 	if err != nil {
 		return nil, err
 	}

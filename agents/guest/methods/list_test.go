@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A listedDriver calls observe for each guest that is listed.
@@ -31,8 +32,8 @@ func (d listedDriver) Figures(_ context.Context, _ string, g view.Guest, _ view.
 // listGuests lists a node that has so many VMs, from 100 on.
 func listGuests(t *testing.T, guests int, observe func(vmid uint32)) ([]method.Record, error) {
 	t.Helper()
-	d := Domain{Tree: t.TempDir(), Node: "n1", Kind: layout.QEMU, Driver: listedDriver{observe: observe}, Log: slog.New(slog.DiscardHandler)}
-	dir := filepath.Join(d.Tree, "nodes/n1/qemu-server")
+	d := Domain{Tree: pvefs.At(t.TempDir()), Node: "n1", Kind: layout.QEMU, Driver: listedDriver{observe: observe}, Log: slog.New(slog.DiscardHandler)}
+	dir := d.Tree.Path("nodes/n1/qemu-server")
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}

@@ -21,12 +21,13 @@ import (
 	"etcpve/cfs/format/tasks"
 	treeview "etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Domain is the guests of one kind, as they are asked about on one node.
 type Domain struct {
-	Tree     string // the cluster file system
-	Node     string // the local node
+	Tree     pvefs.Tree // the cluster file system
+	Node     string     // the local node
 	Kind     layout.Kind
 	Driver   Driver
 	Extras   map[string]Extra // by what is done: "list", "start", …

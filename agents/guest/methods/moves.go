@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 
 	"etcpve/agents/guest/guestkit"
@@ -20,7 +19,6 @@ import (
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
 )
 
 // moves are the methods that move guests to other nodes.
@@ -39,7 +37,7 @@ func (d Domain) moves() []method.Method {
 
 // nodes are the names of all nodes, in order.
 func (d Domain) nodes() (names []string, err error) {
-	entries, err := treefile.ReadDir(filepath.Join(d.Tree, "nodes"))
+	entries, err := d.Tree.ReadDir("nodes")
 	for _, e := range entries {
 		if e.IsDir() {
 			names = append(names, e.Name())
@@ -150,7 +148,7 @@ func (a *Asked) reach(s *guest.Section) ([]string, error) {
 }
 
 func (a *Asked) readNeeds() (placement.Needs, error) {
-	return placement.ReadNeeds(view.Dir(a.Domain.Tree), layout.Guest{VMID: a.Guest.VMID, Node: a.Node, Kind: a.Domain.Kind})
+	return placement.ReadNeeds(view.Of(a.Domain.Tree), layout.Guest{VMID: a.Guest.VMID, Node: a.Node, Kind: a.Domain.Kind})
 }
 
 // conditions says what stands against a move.

@@ -57,7 +57,7 @@ func (a *Asked) liveObstacles(target string) []string {
 	if a.Domain.Kind != layout.QEMU {
 		return nil
 	}
-	if why := a.Domain.WhyNotLive(view.Dir(a.Domain.Tree), layout.Guest{VMID: a.Guest.VMID, Node: a.Node, Kind: a.Domain.Kind}, target); why != "" {
+	if why := a.Domain.WhyNotLive(view.Of(a.Domain.Tree), layout.Guest{VMID: a.Guest.VMID, Node: a.Node, Kind: a.Domain.Kind}, target); why != "" {
 		return []string{"cannot take the VM: " + why}
 	}
 	return nil

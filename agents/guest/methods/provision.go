@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
-	"path/filepath"
 	"strings"
 
 	"etcpve/agents/guest/guestkit"
@@ -18,7 +17,6 @@ import (
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
 )
 
 // provisioning are the methods that copy guests, change what they are made of, and remove
@@ -56,7 +54,7 @@ func (d Domain) Vacant(vmid uint32) error {
 	if err != nil {
 		return err
 	}
-	return view.Dir(d.Tree).CheckNewVMID(vmid)
+	return view.Of(d.Tree).CheckNewVMID(vmid)
 }
 
 // HasPool refuses a pool that does not exist.
@@ -65,7 +63,7 @@ func (a *Asked) HasPool() error {
 	if name == "" {
 		return nil
 	}
-	text, err := treefile.ReadFile(filepath.Join(a.Domain.Tree, user.File))
+	text, err := a.Domain.Tree.ReadFile(user.File)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

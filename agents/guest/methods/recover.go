@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -18,7 +17,6 @@ import (
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
 )
 
 // recovery is the method that takes a guest from a dead node. It needs Sys.Console, as commands to HA do,
@@ -41,7 +39,7 @@ func recoverGuest(ctx context.Context, a *Asked) (any, error) {
 	files := conf.Files{Tree: a.Domain.Tree, Node: target, Kind: a.Domain.Kind}
 	return nil, files.MoveWithoutVolumes(ctx, a.Guest.VMID, target, a.Bool("fenced"), func() error {
 		return files.Edit(ctx, a.Guest.VMID, func(c *guest.Config) error {
-			storages, err := view.Dir(a.Domain.Tree).Storages()
+			storages, err := view.Of(a.Domain.Tree).Storages()
 			if err == nil {
 				requestCloudInit(c, storages)
 			}
@@ -69,7 +67,7 @@ func requestCloudInit(c *guest.Config, storages *section.Document) {
 }
 
 func (a *Asked) checkRecovery(target string) error {
-	tree := view.Dir(a.Domain.Tree)
+	tree := view.Of(a.Domain.Tree)
 	members, e1 := tree.Members()
 	storages, e2 := tree.Storages()
 	services, e3 := a.services()
@@ -103,7 +101,7 @@ func (d Domain) discarding() method.Method {
 }
 
 func discardGuest(_ context.Context, a *Asked) (any, error) {
-	members, err := view.Dir(a.Domain.Tree).Members()
+	members, err := view.Of(a.Domain.Tree).Members()
 	_, isMember := members.Nodes[a.Node]
 	switch {
 	case err != nil:
@@ -114,5 +112,5 @@ func discardGuest(_ context.Context, a *Asked) (any, error) {
 		return nil, fmt.Errorf("can't remove %s - protection mode enabled", a.Name())
 	}
 	file := layout.Guest{VMID: a.Guest.VMID, Node: a.Node, Kind: a.Domain.Kind}
-	return nil, treefile.Remove(filepath.Join(a.Domain.Tree, file.Path()))
+	return nil, a.Domain.Tree.Remove(file.Path())
 }

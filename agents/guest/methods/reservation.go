@@ -9,6 +9,7 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Times of the wait for the file of a new guest. Clients give up on an answer after 30 seconds or so.
@@ -20,7 +21,7 @@ const (
 // AwaitReservation returns when the task of an answer has written the file of its new guest, or has
 // ended. Clients of Proxmox VE take the VMID for used as soon as they have the task's UPID. The task
 // goes on in any case, so a wait that fails is no error.
-func AwaitReservation(ctx context.Context, tree, node string, answer any, vmid uint32) {
+func AwaitReservation(ctx context.Context, tree pvefs.Tree, node string, answer any, vmid uint32) {
 	upid, _ := answer.(string) // there is none if the caller has waited for the end
 	ctx, cancel := context.WithTimeout(ctx, reservationTimeout)
 	defer cancel()

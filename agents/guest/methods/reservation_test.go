@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/task"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/guestlist"
 )
 
@@ -22,10 +23,10 @@ func TestTheAnswerWaitsForTheFileOfTheNewGuest(t *testing.T) {
 		"the task has failed":  {taskFile, "type: qmcreate\nstatus: no space\n", time.Second},
 		"another guest is new": {"nodes/n1/qemu-server/101.conf", "lock: create\n", reservationTimeout},
 	} {
-		tree := t.TempDir()
+		tree := pvefs.At(t.TempDir())
 		synctest.Test(t, func(t *testing.T) {
 			put := func(path, text string) {
-				path = filepath.Join(tree, path)
+				path = tree.Path(path)
 				if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 					t.Error(err)
 				}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -19,7 +18,6 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
 )
 
 // changers are the privileges of which one lets a caller change settings at all.
@@ -52,7 +50,7 @@ func (d Domain) mayChange(c *method.Call, key string) bool {
 // HasPart reports whether the guest of a call has an unknown part in its next settings.
 func (d Domain) HasPart(c *method.Call, part string) bool {
 	vmid, _ := layout.ParseVMID(c.Values["vmid"])
-	tree := view.Dir(d.Tree)
+	tree := view.Of(d.Tree)
 	g, found, err := tree.Locate(vmid)
 	if err != nil || !found {
 		return false // the method reports it
@@ -155,7 +153,7 @@ func (ch change) concernsNode(kind layout.Kind) bool {
 
 // save changes a configuration, if that is allowed at that moment.
 func (a *Asked) save(ctx context.Context, ch change) error {
-	text, _ := treefile.ReadFile(filepath.Join(a.Domain.Tree, datacenter.File)) // without it the defaults hold
+	text, _ := a.Domain.Tree.ReadFile(datacenter.File) // without it the defaults hold
 	ch.Complete(datacenter.Parse(string(text)))
 	var warnings []string
 	err := a.Files().Edit(ctx, a.Guest.VMID, func(now *guest.Config) (err error) {
@@ -172,7 +170,7 @@ func (a *Asked) save(ctx context.Context, ch change) error {
 
 // Files are the configurations of the guest's node.
 func (a *Asked) Files() conf.Files {
-	return conf.Files{Tree: a.Domain.Tree, Node: a.Node, Kind: a.Domain.Kind, Patience: conf.Impatient}
+	return conf.Files{Tree: a.Domain.Tree, Node: a.Node, Kind: a.Domain.Kind}
 }
 
 // report says what is being set, as a log would, to who waits.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/holder"
@@ -14,12 +13,11 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/treefile"
 )
 
 // owner returns the node to which a guest belongs whose file is on a node: its holder, if it has one.
 func (j transfer) owner(fileNode string) (string, error) {
-	r, err := holding.Read(view.Dir(j.Tree), j.VMID)
+	r, err := holding.Read(view.Of(j.Tree), j.VMID)
 	if r.Node == "" || r.RunsAs != 0 {
 		return fileNode, err
 	}
@@ -37,7 +35,7 @@ func (j transfer) hold(ctx context.Context) error {
 
 // updateHolder changes the record of a guest that no other node holds.
 func (j transfer) updateHolder(ctx context.Context, change func(*holding.Record)) error {
-	return j.Patiently(ctx, func() error {
+	return j.Tree.Retry(ctx, func() error {
 		var refusal error
 		_, err := holder.Update(ctx, j.Tree, j.VMID, func(r *holding.Record) bool {
 			if refusal = nil; r.IsElsewhere(j.Node) {
@@ -92,7 +90,7 @@ func (m *Move) saveHandOver(ctx context.Context) error {
 		return err
 	}
 	if from, to := m.CurrentPath(m.VMID), m.on(m.Target).Path(m.VMID); from != to {
-		if err := treefile.Rename(filepath.Join(m.Tree, from), filepath.Join(m.Tree, to)); err != nil {
+		if err := m.Tree.Rename(from, to); err != nil {
 			return err
 		}
 	}
@@ -131,7 +129,7 @@ func (m *Move) changeHolder(ctx context.Context) error {
 // checkFile fails if the guest's file was moved to a node that has no part in the migration, or back.
 func (m *Move) checkFile(ctx context.Context) error {
 	for _, node := range []string{m.fileNode, m.Target} {
-		if _, err := treefile.Stat(filepath.Join(m.Tree, m.on(node).Path(m.VMID))); !errors.Is(err, os.ErrNotExist) {
+		if _, err := m.Tree.Stat(m.on(node).Path(m.VMID)); !errors.Is(err, os.ErrNotExist) {
 			return nil
 		}
 	}

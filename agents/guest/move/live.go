@@ -80,6 +80,6 @@ func (m *Move) awaitResume(ctx context.Context) {
 
 // isResumeSuperseded reports whether the guest was stopped or paused after its hand-over.
 func (m *Move) isResumeSuperseded() bool {
-	state, err := view.Dir(m.Tree).Power(m.VMID)
+	state, err := view.Of(m.Tree).Power(m.VMID)
 	return err == nil && power.State(state) != power.Running
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 
@@ -22,7 +21,6 @@ import (
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
 )
 
 // A Plan is what one migration has to do, all checks made.
@@ -81,7 +79,7 @@ func (j transfer) plan(ctx context.Context) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := checkTargetLayout(view.Dir(j.Tree), p.Config, p.Target); err != nil {
+	if err := checkTargetLayout(view.Of(j.Tree), p.Config, p.Target); err != nil {
 		return nil, err
 	}
 	running, err := j.Running(ctx, j.VMID)
@@ -282,7 +280,7 @@ const Same = "1"
 
 // speeds reads over which network and how fast it may go.
 func (j transfer) speeds(p *Plan) error {
-	text, err := treefile.ReadFile(filepath.Join(j.Tree, datacenter.File))
+	text, err := j.Tree.ReadFile(datacenter.File)
 	if err != nil && !os.IsNotExist(err) {
 		return err
 	}

@@ -35,7 +35,7 @@ func WithReplication(ctx context.Context, r Replicator) context.Context {
 
 // findReplication notes the job that keeps a copy on the target, unless the migration names other storages.
 func (j transfer) findReplication(ctx context.Context, p *Plan) error {
-	v := view.Dir(j.Tree)
+	v := view.Of(j.Tree)
 	jobs, e1 := replica.ReadJobs(v)
 	r, e2 := replica.Read(v, j.VMID)
 	if err := errors.Join(e1, e2); err != nil {
@@ -105,7 +105,7 @@ func (p *Plan) IsReplicated() bool { return p.replication != nil }
 
 // warnOfOlderStates names the older states that the migration is about to destroy.
 func (m *Move) warnOfOlderStates() {
-	r, err := replica.Read(view.Dir(m.Tree), m.VMID)
+	r, err := replica.Read(view.Of(m.Tree), m.VMID)
 	if err != nil {
 		m.Log.Warnf("cannot tell whether older states of the guest's copies are deleted: %s", err)
 	}
@@ -265,7 +265,7 @@ func (m *Move) noteDeparture(ctx context.Context) error {
 // noteJobSource writes this node into a job to the target that names no source. Unless the job has made a
 // copy, nothing else would tell where it leads once the guest is on its target.
 func (m *Move) noteJobSource(ctx context.Context) error {
-	jobs, err := replica.ReadJobs(view.Dir(m.Tree))
+	jobs, err := replica.ReadJobs(view.Of(m.Tree))
 	j, found := replica.To(jobs.Of(m.VMID, m.Node, replica.Record{}), m.Target)
 	if err != nil || !found || j.Source != "" || m.replication != nil {
 		return err
@@ -307,7 +307,7 @@ func (m *Move) leftBehind() replica.Copy {
 // handOverCopies records that the guest's live volumes are on the node that it has moved to, and
 // attaches the drives that a takeover has left there. It has to happen before the guest is unlocked there.
 func (j transfer) handOverCopies(ctx context.Context, from, to string, c *guest.Config) error {
-	r, err := replica.Read(view.Dir(j.Tree), j.VMID)
+	r, err := replica.Read(view.Of(j.Tree), j.VMID)
 	if stranded := r.Stranded(to); len(stranded) > 0 && r.Node == from && r.Departure != nil {
 		j.Log.Printf("attaching again what the takeover has left on node '%s': %s", to, strings.Join(slices.Sorted(maps.Keys(stranded)), ", "))
 		err = j.on(to).Edit(ctx, j.VMID, func(now *guest.Config) error {

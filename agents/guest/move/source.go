@@ -259,7 +259,7 @@ func (m *Move) freshPower(ctx context.Context) error {
 	if m.live == nil && !m.restart {
 		return nil
 	}
-	return m.Patiently(ctx, func() error { return power.Write(m.Tree, m.VMID, formerState(m.Text(keyRan))) })
+	return m.Tree.Retry(ctx, func() error { return power.Write(m.Tree, m.VMID, formerState(m.Text(keyRan))) })
 }
 
 // followEdits deals with drives that were edited since the plan. A disk that has left the file is listed as

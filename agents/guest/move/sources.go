@@ -102,7 +102,7 @@ func hasHook(s *guest.Section) bool {
 
 // isStartedByHA reports whether HA wants the guest to run.
 func (m *Move) isStartedByHA() bool {
-	services, _ := view.Dir(m.Tree).HA() // HA starts nothing while it cannot read the file
+	services, _ := view.Of(m.Tree).HA() // HA starts nothing while it cannot read the file
 	state := services[resources.ID(m.Kind, m.VMID)]
 	return state == "started" || state == "enabled"
 }

@@ -1,7 +1,6 @@
 package move
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -19,14 +18,13 @@ import (
 	"etcpve/cfs/format/view"
 )
 
-// undoWait is how long a repair is tried that fails, if the place says nothing else of
-// patience: what runs the guest may be busy. Where the tree takes no changes, the task's agent repeats
-// it later.
+// undoWait is how long a repair that fails is repeated: what runs the guest may be busy. If the tree
+// takes no changes, the task's agent repeats it later.
 const undoWait = time.Minute
 
 // persist undoes a migration, or completes one that cannot be undone any more.
 func (j transfer) persist(ctx context.Context) error {
-	for end := time.Now().Add(cmp.Or(j.Patience, undoWait)); ; time.Sleep(undoPoll) {
+	for end := time.Now().Add(undoWait); ; time.Sleep(undoPoll) {
 		err := j.repairMigrate(ctx)
 		if err == nil {
 			return nil
@@ -78,7 +76,7 @@ func (j transfer) cleanUpLate(ctx context.Context) error {
 // trashLeftovers does not free the disks that were copied, because nothing proves that their data is
 // elsewhere. They go to the trash, where the next guest with the VMID does not find them.
 func (j transfer) trashLeftovers(ctx context.Context) error {
-	r, err := replica.Read(view.Dir(j.Tree), j.VMID)
+	r, err := replica.Read(view.Of(j.Tree), j.VMID)
 	if err != nil {
 		return err
 	}
@@ -113,7 +111,7 @@ func (j transfer) stayWithoutFile(ctx context.Context) error {
 	if err != nil || !running {
 		return err
 	}
-	held, err := holding.Read(view.Dir(j.Tree), j.VMID)
+	held, err := holding.Read(view.Of(j.Tree), j.VMID)
 	if err != nil || held.Node != j.Node || held.RunsAs != 0 {
 		return err
 	}
@@ -179,7 +177,7 @@ func (j transfer) leave(ctx context.Context, released func()) error {
 
 // freeOldVolumes removes the volumes that a migrated guest has left on this node.
 func (j transfer) freeOldVolumes(ctx context.Context) error {
-	r, err := replica.Read(view.Dir(j.Tree), j.VMID)
+	r, err := replica.Read(view.Of(j.Tree), j.VMID)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/sample"
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // The lines with which a node's agents tell the other nodes whether guests can come.
@@ -50,7 +51,7 @@ type Node struct {
 }
 
 // ReadNode describes a node by its statuses and its newest sample.
-func ReadNode(tree, name string, s sample.Node) Node {
+func ReadNode(tree pvefs.Tree, name string, s sample.Node) Node {
 	n := Node{CPUs: int(s.CPUs.Number()), Memory: int64(s.Memory.Number()), Free: int64(s.MemoryFree.Number() + s.ARC.Number())}
 	n.InactiveStorages = InactiveStorages(reconcile.Read(tree, "nodes/"+name+"/"+storage.File))
 	offer := reconcile.Read(tree, "nodes/"+name+"/process-agents")

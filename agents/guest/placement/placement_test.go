@@ -8,6 +8,7 @@ import (
 	"etcpve/agents/kit/sample"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestCheck(t *testing.T) {
@@ -52,7 +53,7 @@ func TestACopyMayBeOnAnotherStorage(t *testing.T) {
 
 func TestTheCacheOfZFSCountsAsFreeMemory(t *testing.T) {
 	for want, s := range map[int64]sample.Node{0: {}, 3: {MemoryFree: sample.Count(3)}, 7: {MemoryFree: sample.Count(3), ARC: sample.Count(4)}} {
-		if got := ReadNode(t.TempDir(), "n2", s).Free; got != want {
+		if got := ReadNode(pvefs.At(t.TempDir()), "n2", s).Free; got != want {
 			t.Errorf("got %d free bytes, want %d", got, want)
 		}
 	}

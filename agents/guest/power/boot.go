@@ -27,8 +27,8 @@ import (
 	"etcpve/cfs/format/settings"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/cfs/layout/statefile"
-	"etcpve/cfs/layout/treefile"
 )
 
 // bootRetry is how long to wait before power files are written again that
@@ -38,7 +38,7 @@ const bootRetry = 2 * time.Second
 // A Boot is the start-up of a node's guests after a boot of the node. All fields but
 // AwaitStorage are required.
 type Boot struct {
-	Tree  string // the cluster file system
+	Tree  pvefs.Tree // the cluster file system
 	Node  string
 	Kind  layout.Kind   // of the guests that whoever asks looks after
 	Kinds []layout.Kind // all that start and stop in one order
@@ -62,7 +62,7 @@ func (b *Boot) stale(path string) bool {
 	if bootIDForm.MatchString(id) && id != b.ID {
 		since = b.noticed()
 	}
-	info, err := os.Stat(path)
+	info, err := b.Tree.Stat(path)
 	if err != nil {
 		return false
 	}
@@ -191,7 +191,7 @@ func (b *Boot) remembered() string {
 // writePowers starts the guests of one order together, and those of the next order when all of
 // them have started or failed. The delay "up" counts from the end of a guest's start.
 func (b *Boot) writePowers(ctx context.Context) error {
-	wasDrained := maintenance.IsDraining(view.Dir(b.Tree), b.Node) // a rolling update does not wait for the delay
+	wasDrained := maintenance.IsDraining(view.Of(b.Tree), b.Node) // a rolling update does not wait for the delay
 	if err := wait.Sleep(ctx, b.delay()); err != nil {
 		return err
 	}
@@ -199,7 +199,7 @@ func (b *Boot) writePowers(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	shutdown, _ := maintenance.ReadShutdown(view.Dir(b.Tree)) // the maintenance agent reports a failure
+	shutdown, _ := maintenance.ShutdownRecord.Read(view.Of(b.Tree)) // the maintenance agent reports a failure
 	restores := wasDrained || b.restorePower() || shutdown.Nodes[b.Node].IsBack(b.ID)
 	var earlier []pendingStart
 	for _, s := range starters {
@@ -230,8 +230,8 @@ func (b *Boot) writePowers(ctx context.Context) error {
 
 // keepOff stops a power file from before the boot from starting its guest.
 func (b *Boot) keepOff(vmid uint32) error {
-	path := Path(b.Tree, vmid)
-	content, err := treefile.ReadFile(path)
+	path := Path(vmid)
+	content, err := b.Tree.ReadFile(path)
 	if err != nil || !b.stale(path) || format.PowerState(string(content)) == string(Stopped) {
 		return nil
 	}
@@ -240,10 +240,10 @@ func (b *Boot) keepOff(vmid uint32) error {
 
 // start writes a guest's power file, unless somebody has done so since the boot, and waits for its delay.
 func (b *Boot) start(ctx context.Context, s Step, restores bool) (pendingStart, error) {
-	vmid, path := s.Config.VMID, Path(b.Tree, s.Config.VMID)
+	vmid, path := s.Config.VMID, Path(s.Config.VMID)
 	b.awaitStorage(ctx, vmid)
 	start := pendingStart{s, time.Now().Truncate(time.Millisecond)}
-	content, err := treefile.ReadFile(path)
+	content, err := b.Tree.ReadFile(path)
 	if isNewer := err == nil && !b.stale(path); isNewer || ctx.Err() != nil {
 		return start, ctx.Err()
 	}
@@ -272,7 +272,7 @@ func (b *Boot) awaitStorage(ctx context.Context, vmid uint32) {
 
 // delay is what is left of the node's startall-onboot-delay.
 func (b *Boot) delay() time.Duration {
-	content, _ := treefile.ReadFile(filepath.Join(b.Tree, "nodes", b.Node, "config")) // without it, nothing is set
+	content, _ := b.Tree.ReadFile(filepath.Join("nodes", b.Node, "config")) // without it, nothing is set
 	value, _ := settings.Parse(string(content)).Get("startall-onboot-delay")
 	seconds, err := strconv.Atoi(value)
 	if err != nil {
@@ -301,11 +301,11 @@ func (b *Boot) startOrderWithout(managed resources.Services) ([]Step, error) {
 		if managed.Managed(resources.ID(g.Kind, g.VMID)) {
 			continue
 		}
-		content, err := treefile.ReadFile(filepath.Join(b.Tree, g.Path()))
+		content, err := b.Tree.ReadFile(g.Path())
 		if err != nil {
 			return nil, err
 		}
-		c, _ := view.Dir(b.Tree).ParseGuest(g.Kind, g.VMID, string(content))
+		c, _ := view.Of(b.Tree).ParseGuest(g.Kind, g.VMID, string(content))
 		all = append(all, guestkit.AsStarted(c))
 	}
 	return StartOrder(all), nil
@@ -317,7 +317,7 @@ func (b *Boot) guests() (all []layout.Guest, err error) {
 	there := false
 	for _, kind := range b.Kinds {
 		dir := "nodes/" + b.Node + "/" + kind.Dir()
-		entries, e := treefile.ReadDir(filepath.Join(b.Tree, dir))
+		entries, e := b.Tree.ReadDir(dir)
 		if e != nil && !missing(e) {
 			return nil, e
 		}
@@ -336,7 +336,7 @@ func (b *Boot) guests() (all []layout.Guest, err error) {
 
 // managed are the services of HA.
 func (b *Boot) managed() (resources.Services, error) {
-	content, err := treefile.ReadFile(filepath.Join(b.Tree, resources.File))
+	content, err := b.Tree.ReadFile(resources.File)
 	if err != nil && !missing(err) {
 		return nil, err
 	}
@@ -345,10 +345,10 @@ func (b *Boot) managed() (resources.Services, error) {
 
 // restorePower reports whether the guests come back as they were. A drained node starts no onboot guest that was off.
 func (b *Boot) restorePower() bool {
-	if maintenance.IsDraining(view.Dir(b.Tree), b.Node) {
+	if maintenance.IsDraining(view.Of(b.Tree), b.Node) {
 		return true
 	}
-	content, err := treefile.ReadFile(filepath.Join(b.Tree, datacenter.File))
+	content, err := b.Tree.ReadFile(datacenter.File)
 	return err == nil && datacenter.Parse(string(content)).IsTrue("restore-power")
 }
 
@@ -357,8 +357,8 @@ func (b *Boot) Asks(vmid uint32) (State, error) {
 	if b.Leaves(vmid) {
 		return Stopped, nil
 	}
-	path := Path(b.Tree, vmid)
-	content, err := treefile.ReadFile(path)
+	path := Path(vmid)
+	content, err := b.Tree.ReadFile(path)
 	if missing(err) {
 		return Unsaid, nil
 	}

@@ -16,18 +16,19 @@ import (
 
 	"etcpve/cfs/format/maintenance"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // TestAGuestThatHAIgnoresStartsWithItsNode: nobody else would start it.
 func TestAGuestThatHAIgnoresStartsWithItsNode(t *testing.T) {
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	for path, content := range map[string]string{
 		"ha/resources.cfg":              "\ufeffvm: 100\n\tstate ignored\n\nvm: 101\n\tstate stopped\n",
 		"nodes/n1/qemu-server/100.conf": "onboot: Yes\n",
 		"nodes/n1/qemu-server/101.conf": "onboot: 1\n",
 		"datacenter.cfg":                "\ufeffrestore-power: On\r\n",
 	} {
-		path = filepath.Join(tree, path)
+		path = tree.Path(path)
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -47,8 +48,8 @@ func TestAGuestThatHAIgnoresStartsWithItsNode(t *testing.T) {
 
 func TestBootWaitsForTheDelayOfTheNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &Boot{Tree: t.TempDir(), Node: "n1", Began: time.Now()}
-		node := filepath.Join(b.Tree, "nodes/n1")
+		b := &Boot{Tree: pvefs.At(t.TempDir()), Node: "n1", Began: time.Now()}
+		node := b.Tree.Path("nodes/n1")
 		err := errors.Join(os.MkdirAll(node, 0o755), os.WriteFile(node+"/config", []byte("startall-onboot-delay: 30\n"), 0o600), b.writePowers(t.Context()))
 		if waited := time.Since(b.Began); err != nil || waited != 30*time.Second {
 			t.Errorf("waited %s, %v", waited, err)
@@ -89,8 +90,8 @@ func TestADamagedBootIDStopsNoGuest(t *testing.T) {
 func fakeAgent(t *testing.T, b *Boot, takes map[uint32]time.Duration, failing uint32) (written func() map[uint32]int) {
 	var mu sync.Mutex
 	seconds := map[uint32]int{}
-	must(t, os.RemoveAll(filepath.Join(b.Tree, ".status")))
-	must(t, os.MkdirAll(filepath.Join(b.Tree, ".status/nodes/n1/qemu-server"), 0o755))
+	must(t, os.RemoveAll(b.Tree.Path(".status")))
+	must(t, os.MkdirAll(b.Tree.Path(".status/nodes/n1/qemu-server"), 0o755))
 	for vmid, duration := range takes {
 		go func() {
 			for state, _ := b.Asks(vmid); state != Running; state, _ = b.Asks(vmid) {
@@ -127,7 +128,7 @@ func TestEachOrderWaitsForTheOneBefore(t *testing.T) {
 			if setting == "" {
 				must(t, writeTree(b, "datacenter.cfg", "restore-power: 1\n"))
 				for vmid := range takes {
-					must(t, errors.Join(Write(b.Tree, vmid, Running), os.Chtimes(Path(b.Tree, vmid), time.Time{}, b.Began.Add(-time.Hour))))
+					must(t, errors.Join(Write(b.Tree, vmid, Running), os.Chtimes(b.Tree.Path(Path(vmid)), time.Time{}, b.Began.Add(-time.Hour))))
 				}
 			}
 			written := fakeAgent(t, b, takes, 101)
@@ -155,7 +156,7 @@ func TestANodeThatIsAContainerBootsAfterItsKernel(t *testing.T) {
 	if os.Getpid() == 1 {
 		must(t, syscall.Mount("proc", "/proc", "proc", 0, ""))
 		b := newBoot(t, map[string]string{"100": ""})
-		must(t, errors.Join(Write(b.Tree, 100, Running), os.Chtimes(Path(b.Tree, 100), time.Time{}, kernelStart().Add(time.Second))))
+		must(t, errors.Join(Write(b.Tree, 100, Running), os.Chtimes(b.Tree.Path(Path(100)), time.Time{}, kernelStart().Add(time.Second))))
 		b.Run(t.Context(), func(uint32) error { return nil })
 		if got, err := b.Asks(100); got != Stopped {
 			t.Errorf("a guest without onboot that ran before the boot is to be %q (%v), want stopped", got, err)
@@ -176,7 +177,7 @@ func TestABootWithTheClockBehindStartsOnlyOnbootGuests(t *testing.T) {
 	b := newBoot(t, map[string]string{"100": "", "101": "onboot: 1\n", "102": ""})
 	ahead := time.Now().Add(time.Hour)
 	for vmid, state := range map[uint32]State{100: Running, 101: Stopped, 102: Stopped} {
-		must(t, errors.Join(Write(b.Tree, vmid, state), os.Chtimes(Path(b.Tree, vmid), time.Time{}, ahead)))
+		must(t, errors.Join(Write(b.Tree, vmid, state), os.Chtimes(b.Tree.Path(Path(vmid)), time.Time{}, ahead)))
 	}
 	if got, err := b.Asks(100); got != Unsaid {
 		t.Errorf("before the order is through, guest 100 is to be %q (%v), want nothing", got, err)

@@ -10,20 +10,19 @@ import (
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Starter is a node's driver for one kind of guest.
 type Starter interface {
 	// Running reports whether a guest has a process.
 	Running(ctx context.Context, vmid uint32) (bool, error)
-	// Patiently repeats a write while the cluster file system is unavailable.
-	Patiently(ctx context.Context, write func() error) error
 }
 
 // AwaitOrWithdraw waits for the start of a guest whose power file a command has just written. If the
 // start fails, it writes "stopped", so that the agent does not try again after the command has
 // reported the failure. A later write of the power file by somebody else stays in force.
-func AwaitOrWithdraw(ctx context.Context, tree string, g layout.Guest, driver Starter, await func() error) error {
+func AwaitOrWithdraw(ctx context.Context, tree pvefs.Tree, g layout.Guest, driver Starter, await func() error) error {
 	mark := Mark(tree, g, nil)
 	failure := await()
 	if failure == nil || ctx.Err() != nil || errors.Is(failure, ErrWithdrawn) {
@@ -32,7 +31,7 @@ func AwaitOrWithdraw(ctx context.Context, tree string, g layout.Guest, driver St
 	if isRunning, err := driver.Running(ctx, g.VMID); err != nil || isRunning {
 		return errors.Join(failure, err)
 	}
-	return errors.Join(failure, driver.Patiently(ctx, func() error { return WriteOff(tree, g.Node, g.VMID, mark) }))
+	return errors.Join(failure, tree.Retry(ctx, func() error { return WriteOff(tree, g.Node, g.VMID, mark) }))
 }
 
 // withdrawTime is how long a command gets to withdraw its failed start.
@@ -72,13 +71,13 @@ const withdrawPoll = 100 * time.Millisecond
 
 // A StartWatch notices that a start is no longer wanted.
 type StartWatch struct {
-	tree  string
+	tree  pvefs.Tree
 	vmid  uint32
 	wasOn bool // a start for a backup does not come from the power file
 }
 
 // WatchStart is called at the beginning of a start.
-func WatchStart(tree string, vmid uint32) StartWatch {
+func WatchStart(tree pvefs.Tree, vmid uint32) StartWatch {
 	return StartWatch{tree, vmid, IsOn(tree, vmid)}
 }
 
@@ -109,7 +108,7 @@ func (w StartWatch) During(ctx context.Context, do func(context.Context) error) 
 }
 
 // IsOff reports whether a guest's power file says "stopped". One that cannot be read does not.
-func IsOff(tree string, vmid uint32) bool {
-	state, err := view.Dir(tree).Power(vmid)
+func IsOff(tree pvefs.Tree, vmid uint32) bool {
+	state, err := view.Of(tree).Power(vmid)
 	return err == nil && state == string(Stopped)
 }

@@ -14,7 +14,7 @@ import (
 
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/cfs/layout/statefile"
 )
 
@@ -35,7 +35,7 @@ func (b *Boot) managedLeavers() string { return b.leavers() + "-ha" }
 // KeepManagedOff has the agents shut these guests of HA down, and keep them off. It replaces the earlier list.
 func (b *Boot) KeepManagedOff(vmids []uint32) error {
 	if len(vmids) == 0 {
-		return draft.IgnoreMissing(os.Remove(b.managedLeavers()))
+		return pvefs.IgnoreMissing(os.Remove(b.managedLeavers()))
 	}
 	var text []byte
 	for _, vmid := range vmids {

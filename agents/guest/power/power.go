@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
@@ -22,8 +21,7 @@ import (
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A State is what a guest shall do.
@@ -42,13 +40,13 @@ const (
 const StartTimeout = 90 * time.Second
 
 // Path returns the place of a guest's power file.
-func Path(tree string, vmid uint32) string {
-	return filepath.Join(tree, layout.PowerDir, strconv.FormatUint(uint64(vmid), 10))
+func Path(vmid uint32) string {
+	return layout.PowerPath(vmid)
 }
 
 // Write says what a guest shall do.
-func Write(tree string, vmid uint32, s State) error {
-	if err := draft.Save(Path(tree, vmid), []byte(string(s)+"\n"), 0o640); err != nil {
+func Write(tree pvefs.Tree, vmid uint32, s State) error {
+	if err := tree.Save(Path(vmid), []byte(string(s)+"\n")); err != nil {
 		return fmt.Errorf("guest %d: power: %w", vmid, err)
 	}
 	return nil
@@ -56,12 +54,12 @@ func Write(tree string, vmid uint32, s State) error {
 
 // WriteIfConfigured is Write, but does nothing for a guest without a configuration, which cannot
 // have a power file.
-func WriteIfConfigured(tree string, vmid uint32, s State) error {
+func WriteIfConfigured(tree pvefs.Tree, vmid uint32, s State) error {
 	err := Write(tree, vmid, s)
 	if err == nil {
 		return nil
 	}
-	if _, found, e := view.Dir(tree).Locate(vmid); e == nil && !found && errors.Is(err, syscall.EINVAL) {
+	if _, found, e := view.Of(tree).Locate(vmid); e == nil && !found && errors.Is(err, syscall.EINVAL) {
 		return nil
 	}
 	return err
@@ -69,8 +67,8 @@ func WriteIfConfigured(tree string, vmid uint32, s State) error {
 
 // IsOn reports whether a guest's power file asks for it to run. One that could not be started
 // is tried again for as long as it does.
-func IsOn(tree string, vmid uint32) bool {
-	text, _ := treefile.ReadFile(Path(tree, vmid)) // what is not there asks for nothing
+func IsOn(tree pvefs.Tree, vmid uint32) bool {
+	text, _ := tree.ReadFile(Path(vmid)) // what is not there asks for nothing
 	s := State(format.PowerState(string(text)))
 	return s == Running || s == Paused
 }
@@ -78,8 +76,8 @@ func IsOn(tree string, vmid uint32) bool {
 // Begin is Write, and returns when that was. The file system counts whole seconds,
 // and a guest that crashed is started again only by a power file that was written
 // since: so no two writes share a second.
-func Begin(ctx context.Context, tree string, vmid uint32, write func() error) (since time.Time, err error) {
-	if info, err := treefile.Stat(Path(tree, vmid)); err == nil {
+func Begin(ctx context.Context, tree pvefs.Tree, vmid uint32, write func() error) (since time.Time, err error) {
+	if info, err := tree.Stat(Path(vmid)); err == nil {
 		nextSecond := time.Until(info.ModTime().Truncate(time.Second).Add(time.Second))
 		if err := wait.Sleep(ctx, min(nextSecond, time.Second)); err != nil { // the clock may have been set back
 			return since, err
@@ -91,16 +89,16 @@ func Begin(ctx context.Context, tree string, vmid uint32, write func() error) (s
 
 // Mark tells one write of a guest's two files from the next; text is that of its
 // configuration. The power file's part comes behind the slash.
-func Mark(tree string, g layout.Guest, text []byte) string {
-	return fmt.Sprintf("%x %d/%d", sha1.Sum(text), written(filepath.Join(tree, g.Path())), written(Path(tree, g.VMID)))
+func Mark(tree pvefs.Tree, g layout.Guest, text []byte) string {
+	return fmt.Sprintf("%x %d/%d", sha1.Sum(text), written(tree, g.Path()), written(tree, Path(g.VMID)))
 }
 
 // PowerMark returns the part of a Mark that changes only with the power file.
 func PowerMark(mark string) string { return mark[strings.LastIndex(mark, "/")+1:] }
 
-func written(path string) int64 {
+func written(tree pvefs.Tree, path string) int64 {
 	var when time.Time
-	if info, err := treefile.Stat(path); err == nil {
+	if info, err := tree.Stat(path); err == nil {
 		when = info.ModTime()
 	}
 	return when.UnixNano()
@@ -110,8 +108,8 @@ func written(path string) int64 {
 // the mark was made what it is to do: a guest that was stopped and started again is
 // not to be stopped for the end that was seen. Nor is one that another node holds by now:
 // a migration hands the guest over, and then ends its process on this node.
-func WriteOff(tree, node string, vmid uint32, mark string) error {
-	held, err := holding.Read(view.Dir(tree), vmid)
+func WriteOff(tree pvefs.Tree, node string, vmid uint32, mark string) error {
+	held, err := holding.Read(view.Of(tree), vmid)
 	if err != nil || held.IsElsewhere(node) || WrittenSince(tree, vmid, mark) {
 		return err
 	}
@@ -119,8 +117,8 @@ func WriteOff(tree, node string, vmid uint32, mark string) error {
 }
 
 // WrittenSince reports whether a guest's power file was written after a mark was made.
-func WrittenSince(tree string, vmid uint32, mark string) bool {
-	return strconv.FormatInt(written(Path(tree, vmid)), 10) != PowerMark(mark)
+func WrittenSince(tree pvefs.Tree, vmid uint32, mark string) bool {
+	return strconv.FormatInt(written(tree, Path(vmid)), 10) != PowerMark(mark)
 }
 
 func missing(err error) bool {
@@ -128,7 +126,7 @@ func missing(err error) bool {
 }
 
 // IsPaused reports whether a guest's power file asks for a pause.
-func IsPaused(tree string, vmid uint32) bool {
-	content, _ := treefile.ReadFile(Path(tree, vmid)) // a missing file asks for none
+func IsPaused(tree pvefs.Tree, vmid uint32) bool {
+	content, _ := tree.ReadFile(Path(vmid)) // a missing file asks for none
 	return format.PowerState(string(content)) == string(Paused)
 }

@@ -10,7 +10,7 @@ import (
 
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func must(t *testing.T, err error) {
@@ -23,13 +23,13 @@ func must(t *testing.T, err error) {
 // newBoot is a node that was just booted, with guests by VMID. They count as started at once.
 func newBoot(t *testing.T, guests map[string]string) *Boot {
 	t.Helper()
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	for _, dir := range []string{"nodes/n1/qemu-server", layout.PowerDir, "ha", ".status/nodes/n1/qemu-server"} {
-		must(t, os.MkdirAll(filepath.Join(tree, dir), 0o755))
+		must(t, os.MkdirAll(tree.Path(dir), 0o755))
 	}
 	for id, text := range guests {
-		must(t, os.WriteFile(filepath.Join(tree, "nodes/n1/qemu-server", id+".conf"), []byte(text), 0o640))
-		must(t, os.WriteFile(filepath.Join(tree, ".status/nodes/n1/qemu-server", id+".conf"), []byte("guest: running\n"), 0o640))
+		must(t, os.WriteFile(tree.Path("nodes/n1/qemu-server", id+".conf"), []byte(text), 0o640))
+		must(t, os.WriteFile(tree.Path(".status/nodes/n1/qemu-server", id+".conf"), []byte("guest: running\n"), 0o640))
 	}
 	return &Boot{
 		Tree: tree, Node: "n1", Kind: layout.QEMU, Kinds: []layout.Kind{layout.QEMU, layout.LXC}, File: filepath.Join(t.TempDir(), "boot-id"), ID: "now", Began: time.Now(), Log: slog.New(slog.DiscardHandler),
@@ -39,7 +39,7 @@ func newBoot(t *testing.T, guests map[string]string) *Boot {
 // TestBootStartsInOrder lets the last boot's files be stale: what they ask for is
 // what the node was doing before.
 func writeTree(b *Boot, name, text string) error {
-	return draft.Save(filepath.Join(b.Tree, name), []byte(text), 0o640)
+	return b.Tree.Save(name, []byte(text))
 }
 
 func TestBootStartsInOrder(t *testing.T) {
@@ -47,7 +47,7 @@ func TestBootStartsInOrder(t *testing.T) {
 		"100": "onboot: 1\n", "101": "onboot: yes\nstartup: order=1\n", "102": "name: off\n", "103": "onboot: 1\n", "104": "onboot: 1\ntemplate: 1\n",
 	})
 	must(t, os.WriteFile(b.File, []byte("before\n"), 0o600))
-	must(t, os.WriteFile(filepath.Join(b.Tree, "ha/resources.cfg"), []byte("vm: 103\n\tstate started\n"), 0o640))
+	must(t, os.WriteFile(b.Tree.Path("ha/resources.cfg"), []byte("vm: 103\n\tstate started\n"), 0o640))
 	for _, vmid := range []uint32{102, 103} {
 		must(t, Write(b.Tree, vmid, Running))
 	}
@@ -71,11 +71,11 @@ func TestBootStartsInOrder(t *testing.T) {
 func TestAGuestThatHasMigratedIsNotWrittenOff(t *testing.T) {
 	b := newBoot(t, map[string]string{"100": ""})
 	must(t, Write(b.Tree, 100, Running))
-	mark, record := Mark(b.Tree, layout.Guest{VMID: 100, Node: "n1", Kind: layout.QEMU}, nil), filepath.Join(b.Tree, holding.Path(100))
+	mark, record := Mark(b.Tree, layout.Guest{VMID: 100, Node: "n1", Kind: layout.QEMU}, nil), b.Tree.Path(holding.Path(100))
 	must(t, os.MkdirAll(filepath.Dir(record), 0o755))
 	must(t, os.WriteFile(record, holding.Record{Node: "n2", Kind: layout.QEMU, State: holding.Running}.Format(nil), 0o600))
 	must(t, WriteOff(b.Tree, "n1", 100, mark))
-	if text, err := os.ReadFile(Path(b.Tree, 100)); string(text) != "running\n" || err != nil {
+	if text, err := os.ReadFile(b.Tree.Path(Path(100))); string(text) != "running\n" || err != nil {
 		t.Errorf("got %q and %v, want the guest to keep running", text, err)
 	}
 }
@@ -86,12 +86,12 @@ func TestWriteOffOnlyWhatWasSeen(t *testing.T) {
 	must(t, Write(b.Tree, 100, Running))
 	seen := Mark(b.Tree, g, nil)
 	later := time.Now().Add(time.Minute)
-	must(t, os.Chtimes(Path(b.Tree, 100), later, later)) // it was written once more
+	must(t, os.Chtimes(b.Tree.Path(Path(100)), later, later)) // it was written once more
 	for mark, want := range map[string]string{seen: "running\n", Mark(b.Tree, g, []byte("new text")): "stopped\n"} {
 		must(t, Write(b.Tree, 100, Running))
-		must(t, os.Chtimes(Path(b.Tree, 100), later, later))
+		must(t, os.Chtimes(b.Tree.Path(Path(100)), later, later))
 		must(t, WriteOff(b.Tree, "n1", 100, mark))
-		if text, err := os.ReadFile(Path(b.Tree, 100)); string(text) != want || err != nil {
+		if text, err := os.ReadFile(b.Tree.Path(Path(100))); string(text) != want || err != nil {
 			t.Errorf("%q, %v; want %q", text, err, want)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // On reports whether a state needs the guest to have a process.
@@ -49,6 +50,6 @@ func (b *Boot) ObserveRequest(vmid uint32, text []byte, file File, tasks Shutdow
 
 // Withdrawn reports whether a step towards "stopped" is out of date, because the power file was
 // written after the request was read.
-func (r Request) Withdrawn(tree string, vmid uint32, v Verb) bool {
+func (r Request) Withdrawn(tree pvefs.Tree, vmid uint32, v Verb) bool {
 	return r.Power == Stopped && (v == DoShutdown || v == DoKill) && WrittenSince(tree, vmid, r.Mark)
 }

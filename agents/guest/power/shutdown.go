@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"etcpve/cfs/format"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/cfs/layout/statefile"
-	"etcpve/cfs/layout/treefile"
 )
 
 // A Shutdown is a "stopped" in a power file that comes with its own timeout. While it holds,
@@ -37,7 +37,10 @@ const writeWait = time.Minute
 const shutdownFormat = 1
 
 // Shutdowns are the shutdowns under way on one node, as files VMID.shutdown in a run directory.
-type Shutdowns struct{ Tree, RunDir string }
+type Shutdowns struct {
+	Tree   pvefs.Tree
+	RunDir string
+}
 
 func (d Shutdowns) file(vmid uint32) string {
 	return filepath.Join(d.RunDir, fmt.Sprintf("%d.shutdown", vmid))
@@ -49,7 +52,7 @@ func (d Shutdowns) Current(vmid uint32) *Shutdown {
 	if statefile.Load(d.file(vmid), shutdownFormat, &s) != nil {
 		return nil
 	}
-	modified := written(Path(d.Tree, vmid))
+	modified := written(d.Tree, Path(vmid))
 	if modified == s.Written || s.Written == 0 && modified < s.Begun.Add(writeWait).UnixNano() {
 		return &s
 	}
@@ -58,7 +61,7 @@ func (d Shutdowns) Current(vmid uint32) *Shutdown {
 
 // Begin writes "stopped" into a guest's power file, with a timeout.
 func (d Shutdowns) Begin(vmid uint32, timeout time.Duration, force bool) (*Shutdown, error) {
-	text, err := treefile.ReadFile(Path(d.Tree, vmid))
+	text, err := d.Tree.ReadFile(Path(vmid))
 	if err != nil && !missing(err) {
 		return nil, fmt.Errorf("guest %d: power: %w", vmid, err)
 	}
@@ -78,7 +81,7 @@ func (d Shutdowns) Begin(vmid uint32, timeout time.Duration, force bool) (*Shutd
 		}
 		return nil, errors.Join(err, d.remove(vmid))
 	}
-	s.Written = written(Path(d.Tree, vmid))
+	s.Written = written(d.Tree, Path(vmid))
 	return s, d.save(vmid, s)
 }
 
@@ -95,7 +98,7 @@ func (d Shutdowns) Cancel(vmid uint32, s *Shutdown, forget func() error) (cancel
 		return false, err
 	}
 	if s.Before == Unsaid {
-		err = treefile.Remove(Path(d.Tree, vmid))
+		err = d.Tree.Remove(Path(vmid))
 	} else {
 		err = Write(d.Tree, vmid, s.Before)
 	}

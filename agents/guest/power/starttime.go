@@ -8,6 +8,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Times that a VM gets for its start beyond the usual, as in Proxmox VE.
@@ -20,8 +21,8 @@ const (
 
 // StartTimeoutOf returns how long a guest may take to start, by its configuration in a tree. It is
 // at least StartTimeout, and includes the time that a pre-start hookscript may take.
-func StartTimeoutOf(tree string, g layout.Guest) time.Duration {
-	v := view.Dir(tree)
+func StartTimeoutOf(tree pvefs.Tree, g layout.Guest) time.Duration {
+	v := view.Of(tree)
 	content, err := v.Read(g.Path())
 	if err != nil {
 		return StartTimeout

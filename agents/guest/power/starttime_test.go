@@ -7,11 +7,12 @@ import (
 	"time"
 
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestALargeVMGetsMoreTimeToStart(t *testing.T) {
-	tree, g := t.TempDir(), layout.Guest{VMID: 100, Node: "n1", Kind: layout.QEMU}
-	path := filepath.Join(tree, g.Path())
+	tree, g := pvefs.At(t.TempDir()), layout.Guest{VMID: 100, Node: "n1", Kind: layout.QEMU}
+	path := tree.Path(g.Path())
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		t.Fatal(err)
 	}

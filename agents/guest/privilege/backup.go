@@ -3,11 +3,9 @@ package privilege
 import (
 	"errors"
 	"io/fs"
-	"path/filepath"
 
 	"etcpve/agents/storage"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
 )
 
 // OriginOf says who may have written a backup. Users can upload templates, and can send backups
@@ -25,7 +23,7 @@ func (j Authorizer) RestoreFirewall(origin Origin, rules string) error {
 	if origin == FromGuest || rules == "" {
 		return nil
 	}
-	now, err := treefile.ReadFile(filepath.Join(j.Tree, layout.FirewallPath(j.VMID)))
+	now, err := j.Tree.ReadFile(layout.FirewallPath(j.VMID))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

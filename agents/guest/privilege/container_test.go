@@ -7,6 +7,7 @@ import (
 
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // tenant has all privileges on container 101 and on storage "local", and no other.
@@ -24,7 +25,7 @@ func (t tenant) CheckAny(c method.Caller, path string, privileges ...string) err
 }
 
 func TestWhatUsersMaySetOfAContainer(t *testing.T) {
-	j := Authorizer{Call: &method.Call{Caller: method.Caller{User: "ann@pve"}, Rights: tenant{}}, Tree: t.TempDir(), Kind: layout.LXC, VMID: 101}
+	j := Authorizer{Call: &method.Call{Caller: method.Caller{User: "ann@pve"}, Rights: tenant{}}, Tree: pvefs.At(t.TempDir()), Kind: layout.LXC, VMID: 101}
 	const safe, fine = "unprivileged: 1\n", "<nil>"
 	for text, want := range map[string]string{
 		safe + "hostname: a\nswap: 1\ntty: 1\nrootfs: local:1\nfeatures: nesting=1,fuse=0\nlxc.init.cwd: /": fine,
@@ -61,7 +62,7 @@ func TestWhatUsersMaySetOfAContainer(t *testing.T) {
 }
 
 func TestOnlyAnUnprivilegedCloneInheritsKeyctlAndFuse(t *testing.T) {
-	j := Authorizer{Call: &method.Call{Caller: method.Caller{User: "ann@pve"}, Rights: method.All{}}, Tree: t.TempDir(), Kind: layout.LXC, VMID: 101}
+	j := Authorizer{Call: &method.Call{Caller: method.Caller{User: "ann@pve"}, Rights: method.All{}}, Tree: pvefs.At(t.TempDir()), Kind: layout.LXC, VMID: 101}
 	for source, want := range map[string]string{
 		"unprivileged: 1\nfeatures: nesting=1,keyctl=1,fuse=1": "<nil>",
 		"unprivileged: 1\nfeatures: fuse=1,force_rw_sys=1":     "except nesting",

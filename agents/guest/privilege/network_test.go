@@ -31,7 +31,7 @@ func TestAPoolsNetworksDecideWhereACardMayBe(t *testing.T) {
 	} {
 		j := who(tree, nil)
 		tree.Put("user.cfg", "user:joe@pve:1:0:\npool:lab::::"+c.members+":\nacl:1:/vms:joe@pve:PVEVMAdmin:\n"+c.acl)
-		rules, err := access.NewAuthenticator(tree.Dir).Rules()
+		rules, err := access.NewAuthenticator(tree.Mount).Rules()
 		tree.Must(err)
 		j.Call.Rights = rules
 		err = j.Authorize(Change{Before: parse(layout.QEMU, ""), After: parse(layout.QEMU, "net0: virtio,bridge=red"+c.options)})

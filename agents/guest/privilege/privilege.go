@@ -14,12 +14,13 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // An Authorizer knows a caller and the guest that they want to change.
 type Authorizer struct {
 	*method.Call
-	Tree     string
+	Tree     pvefs.Tree
 	Storages storage.Catalog
 	Kind     layout.Kind
 	VMID     uint32

@@ -24,11 +24,11 @@ func who(tree *resttest.Tree, grants []string) Authorizer {
 		text += fmt.Sprintf("role:r%d:%s:\nacl:1:%s:joe@pve:r%d:\n", i, privileges, path, i)
 	}
 	tree.Put("user.cfg", text)
-	rules, err := access.NewAuthenticator(tree.Dir).Rules()
+	rules, err := access.NewAuthenticator(tree.Mount).Rules()
 	tree.Must(err)
 	return Authorizer{Kind: layout.QEMU,
-		Call: &method.Call{Caller: access.Caller{User: "joe@pve"}, Rights: rules}, Tree: tree.Dir, VMID: 100,
-		Storages: storage.Catalog{Tree: tree.Dir, Node: "n1", Run: host.System{}, Plugins: map[string]storage.Plugin{"dir": dir.Plugin{}}},
+		Call: &method.Call{Caller: access.Caller{User: "joe@pve"}, Rights: rules}, Tree: tree.Mount, VMID: 100,
+		Storages: storage.Catalog{Tree: tree.Mount, Node: "n1", Run: host.System{}, Plugins: map[string]storage.Plugin{"dir": dir.Plugin{}}},
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 // it could later be created with any settings.
 func (j Authorizer) withProfiles(before, after *guest.Section) (was, is *guest.Section, err error) {
 	was, is = before.Clone(), after.Clone()
-	tree := view.Dir(j.Tree)
+	tree := view.Of(j.Tree)
 	if err := cmp.Or(tree.ApplyProfile(j.Kind, was), tree.ApplyProfile(j.Kind, is)); err != nil {
 		return nil, nil, err
 	}

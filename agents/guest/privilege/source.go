@@ -36,7 +36,7 @@ func (j Authorizer) system(key string, after *guest.Section) error {
 		return err
 	}
 	var source *guest.Config
-	tree := view.Dir(j.Tree)
+	tree := view.Of(j.Tree)
 	g, found, err := tree.Locate(vmid)
 	if found {
 		source, _, err = tree.Guest(g)

@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/plugins/storage/dir"
 )
 
@@ -32,14 +33,14 @@ func (l lacking) CheckAny(c method.Caller, path string, privileges ...string) er
 }
 
 func TestASystemInAFileNeedsTheRightsOfItsMethod(t *testing.T) {
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	for name, text := range map[string]string{
 		"storage.cfg":                   "dir: own\n\tpath /own\n\tcontent images,rootdir,vztmpl\n\ndir: other\n\tpath /other\n\tcontent images\n",
 		"nodes/n1/qemu-server/900.conf": "template: 1\nscsi0: own:900/base-900-disk-0.raw\n",
 		"nodes/n1/qemu-server/901.conf": "template: 1\nargs: -s\n",
 		"nodes/n1/qemu-server/902.conf": "memory: 64\n",
 	} {
-		path := filepath.Join(tree, name)
+		path := tree.Path(name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			t.Fatal(err)
 		}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/method"
@@ -12,7 +11,6 @@ import (
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
-	"etcpve/cfs/layout/treefile"
 )
 
 // tags authorizes the tags that a guest gains or loses. Which ones users may give is up to
@@ -21,7 +19,7 @@ func (j Authorizer) tags(before, after string) error {
 	if j.use("/", "Sys.Modify") == nil {
 		return nil
 	}
-	text, err := treefile.ReadFile(filepath.Join(j.Tree, datacenter.File))
+	text, err := j.Tree.ReadFile(datacenter.File)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
@@ -68,7 +66,7 @@ func (j Authorizer) existing() (tags []string) {
 		if j.use(fmt.Sprintf("/vms/%d", g.VMID), "VM.Audit") != nil {
 			continue
 		}
-		text, err := treefile.ReadFile(filepath.Join(j.Tree, g.Path()))
+		text, err := j.Tree.ReadFile(g.Path())
 		if err != nil {
 			continue // removed meanwhile
 		}

@@ -17,6 +17,7 @@ import (
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // options reads the known parts of a property string. It fails for an unknown value.
@@ -211,7 +212,7 @@ func isInterface(name string) bool {
 }
 
 // UseOfBridge returns the privilege to connect a guest to a VNet or bridge.
-func UseOfBridge(tree, bridge string) (method.Need, error) {
+func UseOfBridge(tree pvefs.Tree, bridge string) (method.Need, error) {
 	zones, err := zonesOf(tree, bridge)
 	return useIn(zones, bridge), err
 }
@@ -227,8 +228,8 @@ func useIn(zones []string, network string) (need method.Need) {
 // zonesOf returns the zones below which access control lists name a VNet or bridge.
 // A VNet that is only saved counts unless an interface has its name. The nodes' own bridges are in
 // the zone localnetwork, for which localnet is another name unless a real zone has it.
-func zonesOf(tree, bridge string) ([]string, error) {
-	v := view.Dir(tree)
+func zonesOf(tree pvefs.Tree, bridge string) ([]string, error) {
+	v := view.Of(tree)
 	running, e1 := sdn.Running(v)
 	saved, e2 := sdn.Saved(v)
 	if err := errors.Join(e1, e2); err != nil {

@@ -53,7 +53,7 @@ func announcedMTU(n guest.Net, ofLink int) int {
 // checkAddresses reports the devices on VNets with DHCP to which the IPAM could not give an address.
 // The SDN's files are not read through the agent's view, or each new address would wake every guest.
 func (c *Checker) checkAddresses(config *guest.Config, f *Findings) {
-	tree := view.Dir(c.Catalog.Tree)
+	tree := view.Of(c.Catalog.Tree)
 	for _, n := range guest.Nets(config.Kind, config.Main) {
 		if strings.HasPrefix(n.Bridge, "vmbr") || n.MAC == "" || schema.IsTrue(config.Main.Get("template"), false) {
 			continue

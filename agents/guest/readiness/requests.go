@@ -76,7 +76,7 @@ func checkSizes(c *guest.Config, files Files, f *Findings) {
 func (c *Checker) checkLock(config *guest.Config, f *Findings) {
 	f.again = true
 	lock := config.Main.Get("lock")
-	if !(owned.Tree{View: view.Dir(c.Catalog.Tree)}).MayBeInUse(c.Catalog.Node, config.VMID) {
+	if !(owned.Tree{View: view.Of(c.Catalog.Tree)}).MayBeInUse(c.Catalog.Node, config.VMID) {
 		f.missing("lock", fmt.Errorf("no task holds the lock '%s'; remove the line, or run '%s unlock %d'", lock, guestkit.Tool(config.Kind), config.VMID))
 	}
 }

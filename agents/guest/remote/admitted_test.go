@@ -23,7 +23,7 @@ func TestRootApprovesExactLinesForItsOwnTokens(t *testing.T) {
 		s.verbs.As = func(string) (*method.Call, error) {
 			return &method.Call{Caller: method.Caller{User: c.user, Token: "move"}, Rights: sender{}}, nil
 		}
-		must(t, os.MkdirAll(filepath.Join(s.Tree, filepath.Dir(admissionPath(500))), 0o700))
+		must(t, os.MkdirAll(s.Tree.Path(filepath.Dir(admissionPath(500))), 0o700))
 		s.write(t, admissionPath(500), approved)
 		_, err := s.answer(t.Context(), command{Cmd: cmdConfig, Conf: c.conf})
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {

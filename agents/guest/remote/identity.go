@@ -25,7 +25,7 @@ const (
 )
 
 // takesIdentities reports whether all nodes of this cluster can read a guest's uid.
-func (s *session) takesIdentities() bool { return view.Dir(s.Tree).AllAnnounce(members.ProtocolPVE93) }
+func (s *session) takesIdentities() bool { return view.Of(s.Tree).AllAnnounce(members.ProtocolPVE93) }
 
 // versions answers with the versions of the protocol that this cluster takes.
 func (s *session) versions() reply {
@@ -45,7 +45,7 @@ func (s *session) adopt(ctx context.Context, uid string, allowNew bool) (*adopti
 	case !s.takesIdentities():
 		return nil, errors.New("a node of the target cluster cannot read guests' identities; upgrade all its nodes first")
 	}
-	other, err := view.Dir(s.Tree).GuestWithUID(uid, s.VMID)
+	other, err := view.Of(s.Tree).GuestWithUID(uid, s.VMID)
 	if err != nil {
 		return nil, err
 	}

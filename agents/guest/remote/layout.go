@@ -47,7 +47,7 @@ func (s *session) recordLayout(ctx context.Context) error {
 	if s.isFromEtcpve {
 		unnamed = pcilayout.Legacy
 	}
-	return s.Patiently(ctx, func() error { return pcilayout.Assign(ctx, s.Tree, s.VMID, cmp.Or(s.pciLayout, unnamed)) })
+	return s.Tree.Retry(ctx, func() error { return pcilayout.Assign(ctx, s.Tree, s.VMID, cmp.Or(s.pciLayout, unnamed)) })
 }
 
 // recordRunningLayout is recordLayout once the state's hardware is known. Only etcpve names a CPU without a level of Proxmox VE.

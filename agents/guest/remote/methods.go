@@ -4,14 +4,12 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"path/filepath"
 
 	"etcpve/agents/guest/guestkit"
 	guests "etcpve/agents/guest/methods"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
 )
 
 // pathOf is where a guest of a kind is in the API.
@@ -54,7 +52,7 @@ func sendAway(ctx context.Context, a *guests.Asked) (answer any, failure error) 
 	delete(a.Params, "target-endpoint")
 	a.Task, a.Params[KeyEndpoint] = guestkit.TaskType(a.Domain.Kind, "migrate"), name
 	if answer, err = a.Hand(ctx); err != nil { // the task may have read the file
-		if e := treefile.Remove(filepath.Join(a.Domain.Tree, name)); !errors.Is(e, fs.ErrNotExist) {
+		if e := a.Domain.Tree.Remove(name); !errors.Is(e, fs.ErrNotExist) {
 			err = errors.Join(err, e)
 		}
 	}

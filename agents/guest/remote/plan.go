@@ -20,6 +20,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A plan is what one guest needs to go, all checks of this side made.
@@ -191,8 +192,8 @@ func (s *sending) nets() error {
 // endpoint reads where the other cluster is. That is in a file of its own below priv/,
 // as it holds a token, and the file of a task can be read by others than root.
 func (s *sending) endpoint(ctx context.Context) (schema.Values, error) {
-	name := filepath.Clean("/" + s.Text(KeyEndpoint))
-	if !strings.HasPrefix(name, "/priv/") {
+	name := filepath.Clean("/" + s.Text(KeyEndpoint))[1:]
+	if !strings.HasPrefix(name, "priv/") {
 		return nil, fmt.Errorf("%s: '%s' is not a file below priv/", KeyEndpoint, s.Text(KeyEndpoint))
 	}
 	text, err := s.Read(ctx, name)
@@ -204,7 +205,7 @@ func (s *sending) endpoint(ctx context.Context) (schema.Values, error) {
 	}
 	values, err := schema.KeysOf("proxmox-remote").Parse(strings.TrimSpace(string(text)))
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", name[1:], err)
+		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	return values, nil
 }
@@ -216,7 +217,7 @@ const entrusted = "priv/remote-"
 // removes the file when it has read it. The name is the value of KeyEndpoint. It is a
 // temporary one, so that the file stays on this node: no log and no history has the
 // token.
-func entrust(tree, endpoint string) (name string, err error) {
+func entrust(tree pvefs.Tree, endpoint string) (name string, err error) {
 	name = fmt.Sprintf("%s%s.tmp.%d", entrusted, rand.Text(), os.Getpid())
-	return name, os.WriteFile(filepath.Join(tree, name), []byte(endpoint+"\n"), 0o600)
+	return name, tree.Save(name, []byte(endpoint+"\n"))
 }

@@ -15,7 +15,6 @@ import (
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/verbs"
 	"etcpve/cfs/format/guest"
-	"etcpve/cfs/layout/treefile"
 )
 
 // What the task notes in its file.
@@ -98,7 +97,7 @@ func (v Verbs) receive(ctx context.Context, j job.Job) error {
 
 // listen waits for one connection at a time; a ticket is to be had for the socket.
 func (s *session) listen(path string) (net.Listener, error) {
-	if err := treefile.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
 	l, err := net.Listen("unix", path)
@@ -326,7 +325,7 @@ func settle(ctx context.Context, v Verbs, j job.Job) error {
 			j.Log.Warnf("%s", err)
 		}
 	}
-	if err := j.Patiently(ctx, func() error { return power.Write(j.Tree, j.VMID, power.State(arrived)) }); err != nil {
+	if err := j.Tree.Retry(ctx, func() error { return power.Write(j.Tree, j.VMID, power.State(arrived)) }); err != nil {
 		return err
 	}
 	if err := j.Remove(ctx, admissionPath(j.VMID)); err != nil {

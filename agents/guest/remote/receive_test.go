@@ -19,7 +19,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/guestlist"
 	"etcpve/plugins/storage/dir"
 )
@@ -28,10 +28,10 @@ import (
 // may do everything with the VM, and nothing else.
 func newSession(t *testing.T) *session {
 	t.Helper()
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	guestlist.WriteSingleNode(t, tree)
 	for _, dir := range []string{"nodes/n1/qemu-server", "nodes/n1/tasks", "firewall", layout.PowerDir} {
-		must(t, os.MkdirAll(filepath.Join(tree, dir), 0o755))
+		must(t, os.MkdirAll(tree.Path(dir), 0o755))
 	}
 	at := node.Node{Files: conf.Files{Tree: tree, Node: "n1", Kind: layout.QEMU, Locks: t.TempDir()}, RunDir: t.TempDir(), Log: slog.New(slog.DiscardHandler)}
 	at.Catalog = storage.Catalog{Tree: tree, Node: "n1", Plugins: map[string]storage.Plugin{"dir": dir.Plugin{}}}
@@ -72,12 +72,12 @@ func must(t *testing.T, err error) {
 
 func (s *session) write(t *testing.T, path, text string) {
 	t.Helper()
-	must(t, draft.Save(filepath.Join(s.Tree, path), []byte(text), 0o640))
+	must(t, s.Tree.Save(path, []byte(text)))
 }
 
 // text is a file of the tree, "" if it is not there.
 func (s *session) text(path string) string {
-	text, _ := os.ReadFile(filepath.Join(s.Tree, path))
+	text, _ := os.ReadFile(s.Tree.Path(path))
 	return string(text)
 }
 
@@ -237,7 +237,7 @@ func TestNeverTwoOfOneVM(t *testing.T) {
 	agent, err := task.New(task.Options{Tree: s.Tree, Node: "n1", LogDir: t.TempDir(), Log: node.Of(s.Job).Log, Handlers: map[string]task.Handler{
 		"qmtunnel": func(ctx context.Context, _ task.Request, log *task.Log) error {
 			s.Log = log
-			files, err := filepath.Glob(filepath.Join(s.Tree, "nodes/n1/tasks/UPID*"))
+			files, err := filepath.Glob(s.Tree.Path("nodes/n1/tasks/UPID*"))
 			if err != nil || len(files) != 1 {
 				return fmt.Errorf("%v, %w", files, err)
 			}
@@ -301,7 +301,7 @@ func TestOneTaskDoesNotUnlockForAnother(t *testing.T) {
 // TestTokensDoNotLieAbout: whoever asked for the task may be gone before its end.
 func TestTokensDoNotLieAbout(t *testing.T) {
 	s := newSession(t)
-	must(t, os.Mkdir(filepath.Join(s.Tree, "priv"), 0o700))
+	must(t, os.Mkdir(s.Tree.Path("priv"), 0o700))
 	s.write(t, "priv/remote-1", "host=192.0.2.1,apitoken=PVEAPIToken=a@pve!b=c\n")
 	from := &sending{Job: s.Job}
 	from.Params[KeyEndpoint] = "priv/remote-1"

@@ -20,6 +20,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Keys say who comes to a door, and let callers through.
@@ -33,8 +34,8 @@ type Keys interface {
 // A TunnelServer is where guests of other clusters come in: it has the methods by which another
 // cluster begins a task of this package, and is connected with it.
 type TunnelServer struct {
-	Tree     string // the cluster file system
-	Node     string // the local node
+	Tree     pvefs.Tree // the cluster file system
+	Node     string     // the local node
 	Kind     layout.Kind
 	Guests   string // run directory of guests, where migrations listen
 	Keys     Keys
@@ -99,7 +100,7 @@ func CheckStorage(c *method.Call, storages storage.Catalog, kind layout.Kind, id
 }
 
 // CheckBridge refuses a bridge of this node to which a caller cannot connect an incoming guest.
-func CheckBridge(c *method.Call, tree, bridge string) error {
+func CheckBridge(c *method.Call, tree pvefs.Tree, bridge string) error {
 	need, err := privilege.UseOfBridge(tree, bridge)
 	if err == nil {
 		err = c.May(need)

@@ -3,7 +3,6 @@ package tracker
 import (
 	"errors"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -42,15 +41,15 @@ func TestAKeptKeyGetsTheSavedValueOnlyIfItsDataIsGone(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			tr := newTracker(t)
 			tree, path := tr.Files.Tree, tr.Files.Path(100)
-			storages, _ := view.Dir(tree).Text("storage.cfg")
-			write(t, tree+"/storage.cfg", storages+"\ndir: empty\n\tpath "+t.TempDir()+"\n")
+			storages, _ := view.Of(tree).Text("storage.cfg")
+			write(t, tree.Path("storage.cfg"), storages+"\ndir: empty\n\tpath "+t.TempDir()+"\n")
 			change := func(edit func(*inventory.Record)) {
 				if err := inventory.Update(t.Context(), tree, 100, edit); err != nil {
 					t.Fatal(err)
 				}
 			}
 			change(func(r *inventory.Record) { r.Replaced[spell("DISK")] = spell(c.successor) })
-			text, kept := owned.Tree{View: view.Dir(tree)}.Keep(path, spell(c.present), spell(c.saved))
+			text, kept := owned.Tree{View: view.Of(tree)}.Keep(path, spell(c.present), spell(c.saved))
 			if text != spell(c.present) {
 				t.Fatalf("the save gives %q, want the present file", text)
 			}
@@ -58,11 +57,11 @@ func TestAKeptKeyGetsTheSavedValueOnlyIfItsDataIsGone(t *testing.T) {
 			if c.later != "" {
 				text = spell(c.later)
 			}
-			write(t, filepath.Join(tree, path), text)
+			write(t, tree.Path(path), text)
 			if err := tr.Update(t.Context(), 100); err != nil {
 				t.Fatal(err)
 			}
-			got, _ := view.Dir(tree).Text(path)
+			got, _ := view.Of(tree).Text(path)
 			now, _ := guest.Parse(layout.QEMU, 100, got)
 			r, _ := inventory.Load(tree, 100)
 			warns := slices.ContainsFunc(r.Kept, func(k inventoryfile.Kept) bool { return k.IsCurrent(now, time.Now()) })
@@ -92,14 +91,14 @@ func TestTheDataOfAKeptKeyIsLookedForAgain(t *testing.T) {
 	} {
 		tr := newTracker(t)
 		tree, path := tr.Files.Tree, tr.Files.Path(100)
-		text, kept := owned.Tree{View: view.Dir(tree)}.Keep(path, "lock: suspended\n"+saved+"vmstate: "+state+"\n", saved)
+		text, kept := owned.Tree{View: view.Of(tree)}.Keep(path, "lock: suspended\n"+saved+"vmstate: "+state+"\n", saved)
 		c, _ := guest.Parse(layout.QEMU, 100, text)
-		write(t, filepath.Join(tree, path), text)
+		write(t, tree.Path(path), text)
 		updateAfter := func(edit func(*inventory.Record)) string {
 			if err := errors.Join(inventory.Update(t.Context(), tree, 100, edit), tr.Update(t.Context(), 100)); err != nil {
 				t.Fatal(err)
 			}
-			got, _ := view.Dir(tree).Text(path)
+			got, _ := view.Of(tree).Text(path)
 			return got
 		}
 		if got := updateAfter(func(r *inventory.Record) { r.Kept = inventoryfile.MergeKept(nil, kept, nil, time.Now()) }); got != text {

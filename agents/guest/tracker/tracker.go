@@ -26,7 +26,7 @@ import (
 	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Tracker looks after the guests of one kind on one node.
@@ -75,7 +75,7 @@ func (t Tracker) Register(ctx context.Context, vmid uint32) error {
 			return err
 		}
 		inheritsMeta := c.Main.SourceKey(c.Kind) != "" && !c.Main.Has("meta") // with a uid, from the task that creates its system
-		if inheritsMeta || !view.Dir(held.Tree).AllAnnounce(members.ProtocolPVE93) {
+		if inheritsMeta || !view.Of(held.Tree).AllAnnounce(members.ProtocolPVE93) {
 			return nil
 		}
 		return job.Gone(held.Edit(ctx, vmid, func(c *guest.Config) error { return held.Identify(ctx, vmid, c.Main, c.Main.Identity().UID) }))
@@ -175,7 +175,7 @@ func (t Tracker) Update(ctx context.Context, vmid uint32) error {
 		updated, err = guest.Update(updated, c)
 	}
 	if err == nil && updated != string(text) && c.Unknowns() != nil { // a clone gets them from its template
-		err = draft.Vouch(t.Files.Tree, []byte(updated))
+		err = t.Files.Tree.Vouch([]byte(updated))
 	}
 	if err != nil {
 		return err
@@ -217,7 +217,7 @@ func (t Tracker) save(ctx context.Context, vmid uint32, read, updated string, r 
 		return job.Gone(err)
 	}
 	if updated != read {
-		if err := draft.SaveOver(filepath.Join(t.Files.Tree, path), []byte(read), []byte(updated), 0o640); errors.Is(err, draft.ErrChanged) {
+		if err := t.Files.Tree.SaveOver(path, []byte(read), []byte(updated)); errors.Is(err, pvefs.ErrChanged) {
 			return nil
 		} else if err != nil {
 			return err

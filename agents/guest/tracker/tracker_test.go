@@ -13,7 +13,8 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
+	"etcpve/cfs/layout/statefile"
 	"etcpve/fixtures/guestlist"
 	"etcpve/plugins"
 )
@@ -60,7 +61,7 @@ func TestSavesAreFollowedWithoutAHistory(t *testing.T) {
 				if other, ok := strings.CutPrefix(text, ">"); ok {
 					vmid, text = 101, other
 				}
-				write(t, filepath.Join(tr.Files.Tree, tr.Files.Path(vmid)), spell(text)+"\n")
+				write(t, tr.Files.Tree.Path(tr.Files.Path(vmid)), spell(text)+"\n")
 				if err := tr.Update(t.Context(), vmid); err != nil {
 					t.Fatal(err)
 				}
@@ -82,7 +83,7 @@ func TestARequestDoesNotReplaceADiskOnAnotherStorage(t *testing.T) {
 	for _, request := range []string{"scsi1: two:1\n", "virtio1: two:1\n"} {
 		tr := newTracker(t)
 		save := func(text string) error {
-			write(t, filepath.Join(tr.Files.Tree, tr.Files.Path(100)), text)
+			write(t, tr.Files.Tree.Path(tr.Files.Path(100)), text)
 			return tr.Update(t.Context(), 100)
 		}
 		const disk, want = "scsi1: one:100/vm-100-disk-0.raw\n", "qm disk move 100 scsi1 two"
@@ -104,7 +105,7 @@ func TestARequestDoesNotReplaceADiskOnAnotherStorage(t *testing.T) {
 // saveAndUpdate saves the file of VM 100, and returns its record after the update.
 func saveAndUpdate(t *testing.T, tr Tracker, text string) inventory.Record {
 	t.Helper()
-	write(t, filepath.Join(tr.Files.Tree, tr.Files.Path(100)), text)
+	write(t, tr.Files.Tree.Path(tr.Files.Path(100)), text)
 	c, _ := guest.Parse(layout.QEMU, 100, text)
 	if before, _ := inventory.Load(tr.Files.Tree, 100); !Outdated(c, before, nil) {
 		t.Fatalf("the agent would not look at the save of %q", text)
@@ -149,9 +150,9 @@ func TestAMACAddressThatReturnsGetsAWarning(t *testing.T) {
 
 // newTracker has the storages "one" and "two", which are the same directory.
 func newTracker(t *testing.T) Tracker {
-	tree, data := t.TempDir(), t.TempDir()
+	tree, data := pvefs.At(t.TempDir()), t.TempDir()
 	guestlist.WriteSingleNode(t, tree)
-	write(t, tree+"/storage.cfg", "dir: one\n\tpath "+data+"\n\ndir: two\n\tpath "+data+"\n")
+	write(t, tree.Path("storage.cfg"), "dir: one\n\tpath "+data+"\n\ndir: two\n\tpath "+data+"\n")
 	for _, name := range []string{"vm-100-disk-0.raw", "vm-100-disk-1.raw"} {
 		write(t, data+"/images/100/"+name, strings.Repeat("\x00", 1<<20))
 	}
@@ -166,10 +167,10 @@ func write(t *testing.T, path, text string) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := draft.Save(path, []byte(text), 0o644); err != nil {
+	if err := statefile.WriteUnsynced(path, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if tree, _, isOfNode := strings.Cut(path, "/nodes/"); isOfNode {
-		guestlist.Write(t, tree)
+		guestlist.Write(t, pvefs.At(tree))
 	}
 }

@@ -16,7 +16,6 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
 )
 
 // A Copy is one disk that is copied.
@@ -100,7 +99,7 @@ func (k *cloning) sharedWith(node string) error {
 	if node == "" || node == k.Node {
 		return nil
 	}
-	if _, err := treefile.Stat(filepath.Join(k.Tree, "nodes", node)); err != nil {
+	if _, err := k.Tree.Stat(filepath.Join("nodes", node)); err != nil {
 		return fmt.Errorf("no such cluster node '%s'", node)
 	}
 	k.target = node
@@ -168,7 +167,7 @@ func (j Work) Clone(ctx context.Context) error {
 		err = j.JoinPool(ctx, j.Text("pool"), k.newID)
 	}
 	if err == nil && k.target != "" {
-		err = treefile.Rename(filepath.Join(j.Tree, j.Path(k.newID)), filepath.Join(j.Tree, layout.Guest{VMID: k.newID, Node: k.target, Kind: k.Kind}.Path()))
+		err = j.Tree.Rename(j.Path(k.newID), layout.Guest{VMID: k.newID, Node: k.target, Kind: k.Kind}.Path())
 	}
 	if err != nil {
 		return errors.Join(fmt.Errorf("clone failed: %w", err), j.UndoNew(context.WithoutCancel(ctx), k.newID, j.cloneLock()))
@@ -185,7 +184,7 @@ func (j Work) cloneLock() string {
 }
 
 func (k *cloning) inheritLayout(ctx context.Context) error {
-	return k.Patiently(ctx, func() error { return pcilayout.Inherit(ctx, k.Tree, k.VMID, k.newID) })
+	return k.Tree.Retry(ctx, func() error { return pcilayout.Inherit(ctx, k.Tree, k.VMID, k.newID) })
 }
 
 // firewall gives the clone the rules of its original, before it can run.

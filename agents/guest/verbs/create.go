@@ -17,7 +17,6 @@ import (
 	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
 )
 
 // A Shaper is what a kind of guest knows of its settings.
@@ -94,10 +93,10 @@ func (j Work) Reserve(ctx context.Context, vmid uint32, lock string) error {
 	if err := j.Files.Create(ctx, c); err != nil {
 		return err
 	}
-	if err := j.Patiently(ctx, func() error { return series.Begin(ctx, j.Tree, vmid) }); err != nil {
+	if err := j.Tree.Retry(ctx, func() error { return series.Begin(ctx, j.Tree, vmid) }); err != nil {
 		j.Log.Warnf("old backups with the VMID %d may count as those of the new guest: %s", vmid, err)
 	}
-	if err := j.Patiently(ctx, func() error { return j.Log.NoteGuests(ctx, vmid) }); err != nil {
+	if err := j.Tree.Retry(ctx, func() error { return j.Log.NoteGuests(ctx, vmid) }); err != nil {
 		j.Log.Warnf("%s", err) // a repair then knows the guest only by its lock
 	}
 	return nil
@@ -147,7 +146,7 @@ func (j Work) UndoNew(ctx context.Context, vmid uint32, lock string) error {
 		return err
 	}
 	if c != nil || j.Bool(removingKey) { // or a file that is later copied to the VMID would pass for a new guest
-		err = j.Patiently(ctx, func() error { return inventory.Forget(ctx, j.Tree, vmid) })
+		err = j.Tree.Retry(ctx, func() error { return inventory.Forget(ctx, j.Tree, vmid) })
 	}
 	return errors.Join(err, j.Discard(ctx))
 }
@@ -185,7 +184,7 @@ func (j Work) Completing() error { return j.Keep(completeKey, j.powerSaid()) }
 
 // powerSaid tells one write of the guest's power file from the next.
 func (j Work) powerSaid() string {
-	info, err := treefile.Stat(filepath.Join(j.Tree, layout.PowerDir, strconv.FormatUint(uint64(j.VMID), 10)))
+	info, err := j.Tree.Stat(filepath.Join(layout.PowerDir, strconv.FormatUint(uint64(j.VMID), 10)))
 	if err != nil {
 		return "0"
 	}

@@ -12,13 +12,14 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestARepairDropsOnlyTheTrashEntryOfItsOwnRemoval(t *testing.T) {
 	for isOwn, want := range map[string]int{"1": 0, "": 1} {
-		files := conf.Files{Tree: t.TempDir(), Node: "n1", Kind: layout.QEMU, Locks: t.TempDir()}
+		files := conf.Files{Tree: pvefs.At(t.TempDir()), Node: "n1", Kind: layout.QEMU, Locks: t.TempDir()}
 		for _, dir := range []string{"nodes/n1/qemu-server", ".status", filepath.Dir(layout.TrashDir)} {
-			if err := os.MkdirAll(filepath.Join(files.Tree, dir), 0o755); err != nil {
+			if err := os.MkdirAll(files.Tree.Path(dir), 0o755); err != nil {
 				t.Fatal(err)
 			}
 		}

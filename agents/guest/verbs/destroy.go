@@ -108,7 +108,7 @@ func (j Work) remove(ctx context.Context, c *guest.Config) error {
 	if err := j.ForgetVolumes(ctx, j.VMID); err != nil {
 		return err
 	}
-	if err := j.Patiently(ctx, func() error { return trash.Dir(ctx, j.Tree).ForgetRemoval(j.VMID) }); err != nil {
+	if err := j.Tree.Retry(ctx, func() error { return trash.Dir(ctx, j.Tree).ForgetRemoval(j.VMID) }); err != nil {
 		return err
 	}
 	j.freeVolumes(ctx, inTrash) // somebody has removed the file meanwhile, and its entry is gone now

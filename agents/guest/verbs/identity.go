@@ -50,7 +50,7 @@ func (j Work) guestOfBackup(ctx context.Context) (vmid uint32, err error) {
 	if err != nil {
 		return 0, err
 	}
-	err = j.Patiently(ctx, func() (err error) {
+	err = j.Tree.Retry(ctx, func() (err error) {
 		vmid, err = series.Owner(j.Tree, name, j.VMID)
 		return err
 	})

@@ -48,7 +48,7 @@ func (j Work) JoinPool(ctx context.Context, name string, vmid uint32) error {
 	if name == "" {
 		return nil
 	}
-	if err := j.Patiently(ctx, func() error { return trash.Dir(ctx, j.Tree).ConfirmPool(vmid, name) }); err != nil {
+	if err := j.Tree.Retry(ctx, func() error { return trash.Dir(ctx, j.Tree).ConfirmPool(vmid, name) }); err != nil {
 		return err
 	}
 	return j.revise(ctx, user.File, func(text string) string { return inPool(text, name, vmid) })

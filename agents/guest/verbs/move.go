@@ -205,7 +205,7 @@ func (j Work) moveTo(ctx context.Context, m *relocation) error {
 	}
 	// What the guest writes to the copy is lost if nobody hears of it: it switches
 	// over only while the tree takes changes.
-	if err := j.Patiently(ctx, func() error { return j.Keep(job.BegunKey, "1") }); err != nil {
+	if err := j.Tree.Retry(ctx, func() error { return j.Keep(job.BegunKey, "1") }); err != nil {
 		return err
 	}
 	// It does so under the lock of the guest, so that the agent never sees a
@@ -274,7 +274,7 @@ func (j Work) leave(ctx context.Context, volume string) error {
 func (j Work) dropUnused(ctx context.Context, volume string) error {
 	err := j.CheckOwner(ctx, volume, storage.Delete)
 	if err == nil {
-		err = j.Patiently(ctx, func() error { return j.Doom([]string{volume}) })
+		err = j.Tree.Retry(ctx, func() error { return j.Doom([]string{volume}) })
 	}
 	if err == nil && inventory.NamedAfter(volume) == j.VMID {
 		err = j.FreeOwn(ctx, volume)

@@ -20,7 +20,6 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
 )
 
 // renumberLock is a lock that all releases know, and that no start ignores.
@@ -47,7 +46,7 @@ func (j Work) Renumber(ctx context.Context) error {
 		if err != nil || to.VMID == j.VMID {
 			return err
 		}
-		return treefile.RenameExclusive(filepath.Join(in.Tree, j.Path(j.VMID)), filepath.Join(in.Tree, j.Path(to.VMID)))
+		return in.Tree.RenameExclusive(j.Path(j.VMID), j.Path(to.VMID))
 	})
 	if err != nil {
 		return err
@@ -173,12 +172,12 @@ func (j Work) completeRenumber(ctx context.Context) error {
 		err = j.renameVolumes(ctx)
 	}
 	if err == nil && len(left) > 0 {
-		err = j.Patiently(ctx, func() error { return j.inheritRecord(ctx, bin, left[len(left)-1]) })
+		err = j.Tree.Retry(ctx, func() error { return j.inheritRecord(ctx, bin, left[len(left)-1]) })
 	}
 	if err != nil {
 		return fmt.Errorf("%w; the guest is %s now: renumber it again without a new VMID to finish", err, j.Name())
 	}
-	return j.Patiently(ctx, func() error { return bin.ForgetLeftBehind(j.VMID) })
+	return j.Tree.Retry(ctx, func() error { return bin.ForgetLeftBehind(j.VMID) })
 }
 
 // inheritRecord takes over the records that the guest has left in the trash entry of its last VMID.
@@ -229,7 +228,7 @@ func (j Work) renameVolume(ctx context.Context, volume string) error {
 		return err
 	}
 	r := storage.Request{VMID: j.VMID, Chosen: func(name string) error {
-		return j.Patiently(ctx, func() error { return j.Log.Claim(volume, at.ID.Storage+":"+name) })
+		return j.Tree.Retry(ctx, func() error { return j.Log.Claim(volume, at.ID.Storage+":"+name) })
 	}}
 	r.Name = strings.Replace(at.Volume.File, fmt.Sprintf("-%d-", at.Volume.VMID), fmt.Sprintf("-%d-", j.VMID), 1)
 	taken, err := j.Catalog.List(ctx, at.ID.Storage, job.Content(j.Kind), j.VMID)

@@ -38,7 +38,7 @@ func (j Work) spare(ctx context.Context, volumes []string) error {
 		if isGone, err := j.IsGone(ctx, volume); err == nil && isGone { // a storage that fails may have it
 			continue
 		}
-		if err := j.Patiently(ctx, func() error { return j.Catalog.KeepInTrash(ctx, volume, j.User()) }); err != nil {
+		if err := j.Tree.Retry(ctx, func() error { return j.Catalog.KeepInTrash(ctx, volume, j.User()) }); err != nil {
 			return err
 		}
 		j.Log.Printf("keeping volume '%s', which was taken out of the file; 'pvesm trash list' shows it, and 'pvesm free %[1]s' deletes it", volume)

@@ -22,7 +22,7 @@ func (j Work) moveToTrash(ctx context.Context, c *guest.Config, days int, spared
 		return err
 	}
 	var e trash.Entry
-	err = j.Patiently(ctx, func() (err error) {
+	err = j.Tree.Retry(ctx, func() (err error) {
 		g := layout.Guest{VMID: j.VMID, Node: j.Node, Kind: j.Kind}
 		e, err = bin.KeepDestroyed(g, text, trash.Author{Name: j.User(), Time: time.Now()}, func(e *trash.Entry) {
 			e.Volumes = slices.Compact(slices.Sorted(slices.Values(append(e.Volumes, unreferenced...))))
@@ -32,11 +32,11 @@ func (j Work) moveToTrash(ctx context.Context, c *guest.Config, days int, spared
 		return err
 	})
 	if err == nil {
-		err = j.Patiently(ctx, func() error { return bin.Files.Remove(j.Path(j.VMID)) })
+		err = j.Tree.Retry(ctx, func() error { return bin.Files.Remove(j.Path(j.VMID)) })
 	}
 	if err != nil {
 		return err
 	}
 	j.Log.Printf("%s is in the trash as %s for %d days, with %d volumes", j.Name(), e.ID(), days, len(e.Volumes))
-	return j.Patiently(ctx, func() error { return bin.Store(e) })
+	return j.Tree.Retry(ctx, func() error { return bin.Store(e) })
 }

@@ -23,7 +23,7 @@ func (n Node) Methods(askOther AskFunc) []method.Method {
 }
 
 func (n Node) checkCluster(ctx context.Context, askOther AskFunc) ([]method.Record, error) {
-	v := view.Dir(n.Catalog.Tree)
+	v := view.Of(n.Catalog.Tree)
 	members, e1 := v.Members()
 	guests, e2 := v.Guests()
 	if err := errors.Join(e1, e2); err != nil {

@@ -20,7 +20,6 @@ import (
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
 )
 
 // A Node is the local node with its storages and guests.
@@ -45,9 +44,9 @@ type check struct {
 
 // Check compares the node with the files.
 func (n Node) Check(ctx context.Context) (Report, error) {
-	c := &check{Catalog: n.Catalog, view: view.Dir(n.Catalog.Tree), guests: map[uint32]layout.Guest{}, busy: map[uint32]string{},
+	c := &check{Catalog: n.Catalog, view: view.Of(n.Catalog.Tree), guests: map[uint32]layout.Guest{}, busy: map[uint32]string{},
 		listed: map[string]uint32{}, unreachable: map[string]bool{}, referenced: map[string]bool{}}
-	if treefile.IsReadOnly(c.Tree) {
+	if c.Tree.IsReadOnly() {
 		return Report{}, errors.New("it has no quorum, so its files may be outdated")
 	}
 	if err := errors.Join(c.readTasks(), c.readGuests(), c.listVolumes(ctx)); err != nil {
@@ -78,7 +77,7 @@ func (c *check) readGuests() error {
 	for _, g := range all {
 		c.guests[g.VMID] = g
 	}
-	c.holders, err = holding.All(treefile.DirFS(c.Tree))
+	c.holders, err = holding.All(c.Tree)
 	return err
 }
 

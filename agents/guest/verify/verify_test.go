@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/guestlist"
 	"etcpve/plugins"
 )
@@ -74,9 +75,9 @@ func TestFindings(t *testing.T) {
 		{"deleted file", "hold 101 n1", []uint32{101}, "runs-without-config 101"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			tree := t.TempDir()
+			tree := pvefs.At(t.TempDir())
 			shell := func(script string) string {
-				out, err := exec.Command("sh", "-c", "cd "+tree+"\n"+script).CombinedOutput()
+				out, err := exec.Command("sh", "-c", "cd "+tree.Dir()+"\n"+script).CombinedOutput()
 				if err != nil {
 					t.Fatalf("%v: %s", err, out)
 				}

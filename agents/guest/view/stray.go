@@ -11,7 +11,7 @@ import (
 
 // RunsOn returns the node that runs a guest of this kind by its holder record, or "" if none is known to.
 func (n Node) RunsOn(vmid uint32) string {
-	if r, err := holding.Read(files.Dir(n.Tree), vmid); err == nil && r.Runs() && r.Holds(n.Kind) {
+	if r, err := holding.Read(files.Of(n.Tree), vmid); err == nil && r.Runs() && r.Holds(n.Kind) {
 		return r.Node
 	}
 	return ""
@@ -24,7 +24,7 @@ func (n Node) LoadRunning(vmid uint32) (Guest, error) {
 	if !errors.Is(err, fs.ErrNotExist) || n.RunsOn(vmid) != n.Name {
 		return g, err
 	}
-	at, found, err := files.Dir(n.Tree).Locate(vmid)
+	at, found, err := files.Of(n.Tree).Locate(vmid)
 	if found && at.Kind == n.Kind {
 		n.Name = at.Node
 		return n.Load(vmid)

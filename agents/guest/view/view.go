@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"path/filepath"
 	"slices"
 
 	"etcpve/agents/guest/conf"
@@ -15,12 +14,12 @@ import (
 	"etcpve/cfs/format/schema"
 	tree "etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Node is one whose guests of a kind are looked at.
 type Node struct {
-	Tree string // the cluster file system
+	Tree pvefs.Tree // the cluster file system
 	Name string
 	Kind layout.Kind
 }
@@ -29,12 +28,12 @@ type Node struct {
 type Guest struct {
 	*guest.Config
 	Path string // relative to the tree
-	tree string
+	tree pvefs.Tree
 }
 
 // files are the configurations of the node's guests.
 func (n Node) files() conf.Files {
-	return conf.Files{Tree: n.Tree, Node: n.Name, Kind: n.Kind, Patience: conf.Impatient}
+	return conf.Files{Tree: n.Tree, Node: n.Name, Kind: n.Kind}
 }
 
 // Path is where the configuration of a guest is, relative to the tree.
@@ -49,7 +48,7 @@ func (n Node) Load(vmid uint32) (Guest, error) {
 // VMIDs lists the guests of the node in order.
 func (n Node) VMIDs() (vmids []uint32, err error) {
 	dir := "nodes/" + n.Name + "/" + n.Kind.Dir()
-	entries, err := treefile.ReadDir(filepath.Join(n.Tree, dir))
+	entries, err := n.Tree.ReadDir(dir)
 	for _, e := range entries {
 		if g, ok := layout.GuestOf(dir + "/" + e.Name()); ok {
 			vmids = append(vmids, g.VMID)
@@ -104,10 +103,10 @@ func (g Guest) BootDisk() int64 {
 			continue
 		}
 		size, _ := schema.ParseSize(volume.Options["size"]) // 0 if it is not known
-		if g.tree == "" {
+		if g.tree == (pvefs.Tree{}) {
 			return size
 		}
-		record, err := inventory.Read(tree.Dir(g.tree), g.VMID)
+		record, err := inventory.Read(tree.Of(g.tree), g.VMID)
 		if known := record.Volumes[volume.Volume]; err == nil && known.Contradicts(size) {
 			return known.Bytes
 		}

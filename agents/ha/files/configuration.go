@@ -28,7 +28,7 @@ var kinds = map[string]layout.Kind{"vm": layout.QEMU, "ct": layout.LXC}
 func (t Tree) Homes() (func(sid string) string, error) {
 	fileNode, err := t.fileNodes()
 	status, _ := t.Status() // it only spares the look at the records of settled services
-	v := cmp.Or(t.View, view.Dir(t.Root))
+	v := cmp.Or(t.View, view.Of(t.Root))
 	return func(sid string) string {
 		node := fileNode(sid)
 		s := status.Services[sid]

@@ -19,8 +19,7 @@ import (
 	"etcpve/cfs/format/rules/hacheck"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Places below the root of the tree.
@@ -34,7 +33,7 @@ const (
 
 // A Tree is a mounted cluster file system, or a transaction of it.
 type Tree struct {
-	Root string
+	Root pvefs.Tree
 	View *view.View // if set, files are read from it and not from Root
 }
 
@@ -60,7 +59,7 @@ func (t Tree) Read(name string) (string, error) {
 	if t.View != nil {
 		return t.View.Text(name)
 	}
-	text, err := treefile.ReadFile(filepath.Join(t.Root, name))
+	text, err := t.Root.ReadFile(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}
@@ -69,11 +68,10 @@ func (t Tree) Read(name string) (string, error) {
 
 // Write replaces a file at once: readers see the old or the new content.
 func (t Tree) Write(name, text string) error {
-	path := filepath.Join(t.Root, name)
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+	if err := t.Root.MkdirAll(filepath.Dir(name)); err != nil {
 		return err
 	}
-	return draft.Save(path, []byte(text), 0o640)
+	return t.Root.Save(name, []byte(text))
 }
 
 // Status returns what the master decided last.
@@ -102,7 +100,7 @@ func (t Tree) lastRenewal(name string, format int, timestamp int64) int64 {
 	if format < ha.StatusFormat || t.View != nil {
 		return timestamp
 	}
-	info, err := os.Stat(filepath.Join(t.Root, name))
+	info, err := t.Root.Stat(name)
 	if err != nil {
 		return timestamp
 	}
@@ -118,7 +116,7 @@ func (t Tree) WriteJSON(name string, value any) error {
 	}
 	text := string(encoded) + "\n"
 	if old, err := t.Read(name); err == nil && withoutTimestamp(old) == withoutTimestamp(text) {
-		return os.Chtimes(filepath.Join(t.Root, name), time.Time{}, time.Now())
+		return os.Chtimes(t.Root.Path(name), time.Time{}, time.Now())
 	}
 	return t.Write(name, text)
 }
@@ -141,7 +139,7 @@ func (t Tree) readJSON(name string, value any) error {
 
 // Nodes returns the names of all nodes in order.
 func (t Tree) Nodes() (names []string, err error) {
-	entries, err := os.ReadDir(filepath.Join(t.Root, "nodes"))
+	entries, err := t.Root.ReadDir("nodes")
 	for _, e := range entries {
 		if e.IsDir() {
 			names = append(names, e.Name())
@@ -153,17 +151,16 @@ func (t Tree) Nodes() (names []string, err error) {
 // Change makes a text of what a file says at the moment of the save. It may be asked
 // more than once.
 func (t Tree) Change(ctx context.Context, name string, change func(text string) (string, error)) error {
-	path := filepath.Join(t.Root, name)
-	if err := errors.Join(ctx.Err(), os.MkdirAll(filepath.Dir(path), 0o755)); err != nil {
+	if err := errors.Join(ctx.Err(), t.Root.MkdirAll(filepath.Dir(name))); err != nil {
 		return err
 	}
-	return draft.Edit(ctx, path, 0o640, change)
+	return t.Root.Edit(ctx, name, change)
 }
 
 // Queue adds a command for the master, unless that would drop it.
 func (t Tree) Queue(ctx context.Context, command string) error {
 	return t.Change(ctx, Commands, func(queued string) (string, error) {
-		before, after := view.Dir(t.Root).With(map[string][]byte{Commands: []byte(queued)}), queued+command+"\n"
+		before, after := view.Of(t.Root).With(map[string][]byte{Commands: []byte(queued)}), queued+command+"\n"
 		if refused := hacheck.Orders(before, after); refused != nil {
 			return "", errors.New(refused[0].Message)
 		}

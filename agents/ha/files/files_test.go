@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -14,12 +13,14 @@ import (
 	"etcpve/agents/ha"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/guestlist"
+	"etcpve/fixtures/mounted"
 )
 
 func treeOf(t *testing.T, content map[string]string) Tree {
 	t.Helper()
-	tree := Tree{Root: t.TempDir()}
+	tree := Tree{Root: pvefs.At(t.TempDir())}
 	for name, text := range content {
 		if err := tree.Write(name, text); err != nil {
 			t.Fatal(err)
@@ -141,7 +142,7 @@ func TestSettings(t *testing.T) {
 }
 
 func TestNoCommandIsLost(t *testing.T) {
-	tree := treeOf(t, nil)
+	tree := Tree{Root: pvefs.At(mounted.Node(t, "n1"))}
 	const writers = 8
 	var all sync.WaitGroup
 	for i := range writers {
@@ -178,7 +179,7 @@ func TestEditRefusedChangesNothing(t *testing.T) {
 	if text, err := tree.Read(Rules); err != nil || text != "# kept\n" {
 		t.Errorf("%q, %v", text, err)
 	}
-	if _, err := os.Stat(filepath.Join(tree.Root, layout.LockDir, "domain-ha")); !os.IsNotExist(err) {
+	if _, err := os.Stat(tree.Root.Path(layout.LockDir, "domain-ha")); !os.IsNotExist(err) {
 		t.Errorf("the lock is still there: %v", err)
 	}
 }

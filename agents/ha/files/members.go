@@ -1,6 +1,10 @@
 package files
 
-import "etcpve/cfs/format/members"
+import (
+	"cmp"
+
+	"etcpve/cfs/format/view"
+)
 
 // Members is what .members says of the cluster.
 type Members struct {
@@ -10,11 +14,7 @@ type Members struct {
 
 // Members reads .members. A node without a cluster is its own.
 func (t Tree) Members() (Members, error) {
-	text, err := t.Read(".members")
-	if err != nil {
-		return Members{}, err
-	}
-	m, err := members.Parse([]byte(text))
+	m, err := cmp.Or(t.View, view.Of(t.Root)).Members()
 	switch {
 	case err != nil:
 		return Members{}, err

@@ -69,7 +69,7 @@ func (d domain) set(ctx context.Context, c *method.Call) error {
 
 // newResources is the judge of the guests that a change puts under HA.
 func (d domain) newResources(file *section.Document) (all []string) {
-	for _, e := range hacheck.Resources(view.Dir(d.Root), file.String(), true) {
+	for _, e := range hacheck.Resources(view.Of(d.Root), file.String(), true) {
 		all = append(all, e.Message)
 	}
 	return all

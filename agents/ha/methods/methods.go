@@ -10,6 +10,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A domain is the functions of the methods.
@@ -18,10 +19,10 @@ type domain struct {
 	node string // the local node
 }
 
-func newDomain(root, node string) domain { return domain{files.Tree{Root: root}, node} }
+func newDomain(root pvefs.Tree, node string) domain { return domain{files.Tree{Root: root}, node} }
 
 // Table returns all methods for a cluster file system, as a node tells of it.
-func Table(root, node string) []method.Method {
+func Table(root pvefs.Tree, node string) []method.Method {
 	d := newDomain(root, node)
 	audit, console := method.On("/", "Sys.Audit"), method.On("/", "Sys.Console")
 	kind := schema.Keys{"type": schema.Choice("ct", "vm").Help("List only HA resources of this type.")}
@@ -77,7 +78,7 @@ func Table(root, node string) []method.Method {
 }
 
 // Orders are methods that only a command knows. None has a path.
-func Orders(root string) []method.Method {
+func Orders(root pvefs.Tree) []method.Method {
 	d := newDomain(root, "")
 	return []method.Method{
 		{Tool: "ha-manager crm-command stop <sid> <timeout>", Text: "Request that an HA resource is shut down. With a timeout of 0, it is stopped immediately.",

@@ -5,10 +5,11 @@ import (
 
 	"etcpve/agents/kit/method/methodtest"
 	"etcpve/agents/rest/resttest"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
-	methodtest.Check(t, Table("", ""), map[string]string{
+	methodtest.Check(t, Table(pvefs.Tree{}, ""), map[string]string{
 		"POST /cluster/ha/resources/{sid}/migrate: resource-type is optional": "Proxmox VE detects it too",
 		"POST /cluster/ha/rules: resources is optional":                       "each type of rule requires it",
 	})
@@ -21,7 +22,7 @@ func TestServicesUnderHighAvailability(t *testing.T) {
 	tree.Put("nodes/n1/qemu-server/100.conf", "")
 	tree.Put("nodes/n2/lxc/101.conf", "")
 	tree.Put("ha/resources.cfg", "vm: 100\n\tmax_restart 2\n")
-	tree.Serve(Table(tree.Dir, "n1")).Want([][3]string{
+	tree.Serve(Table(tree.Mount, "n1")).Want([][3]string{
 		{"POST /cluster/ha/resources sid=101&state=stopped&max_relocate=3", `null}`, denied},
 		{"GET /cluster/ha/resources", `[{"digest":"`, denied},
 		{"GET /cluster/ha/resources/ct:101", `{"digest":"`, ""},
@@ -50,7 +51,7 @@ func TestMaintenanceModeIsRequestedOfTheMaster(t *testing.T) {
 	tree.Put(".members", `{"nodename":"n1","cluster":{"quorate":1},"nodelist":{"n1":{"online":1,"ip":"10.0.0.1"},"n2":{"online":1,"ip":"10.0.0.2"}}}`)
 	tree.Put("nodes/n2/config", "")
 	tree.Put("ha/manager_status", `{"node_status":{"n1":"maintenance","n2":"online"},"node_request":{"n1":{"maintenance":1}}}`)
-	s := tree.Serve(Table(tree.Dir, "n1"))
+	s := tree.Serve(Table(tree.Mount, "n1"))
 	s.Want([][3]string{
 		{"PUT /nodes/n2/maintenance maintenance-mode=enable", `null}`, `null,"message":"Permission check failed (/, Sys.Modify)`},
 		{"GET /cluster/ha/status/current", `[{"id":"quorum","node":"n1","quorate":1,"status":"OK","type":"quorum"},` +

@@ -68,7 +68,7 @@ func (d domain) enableMaintenance(ctx context.Context, c *method.Call) error {
 	if status.Disarm != nil {
 		return errors.New("HA is disarmed and moves no guests; run 'ha-manager crm-command arm-ha' first")
 	}
-	tree := view.Dir(d.Root)
+	tree := view.Of(d.Root)
 	all, err := tree.Guests()
 	if err != nil {
 		c.Warnf("cannot tell which guests will stay on the node: %s", err)

@@ -17,6 +17,7 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // sections lists the sections of a file, or tells of the one that a parameter names.
@@ -238,7 +239,7 @@ func faults(text string, nodes []string) map[string][]string {
 }
 
 // Care says what HA does for a service: whether it looks after it, and what came of that.
-func Care(root string) func(sid string) method.Record {
+func Care(root pvefs.Tree) func(sid string) method.Record {
 	tree := files.Tree{Root: root}
 	return func(sid string) method.Record {
 		r := method.Record{"managed": 0}

@@ -11,6 +11,7 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Types of tasks, as Proxmox VE calls them. Their ID is a VMID.
@@ -20,7 +21,7 @@ const (
 )
 
 // Tasks pass a wish about a guest on to HA, which does it where and when it sees fit.
-func Tasks(root string) map[string]task.Handler {
+func Tasks(root pvefs.Tree) map[string]task.Handler {
 	d := newDomain(root, "")
 	pass := func(what string, do func(context.Context, *method.Call) error, values func(task.Request) schema.Values) task.Handler {
 		return func(ctx context.Context, r task.Request, log *task.Log) error {

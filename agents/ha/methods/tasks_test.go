@@ -6,11 +6,12 @@ import (
 
 	"etcpve/agents/ha/files"
 	"etcpve/agents/kit/task"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/guestlist"
 )
 
 func TestTasksPassWishesOn(t *testing.T) {
-	tr := files.Tree{Root: t.TempDir()}
+	tr := files.Tree{Root: pvefs.At(t.TempDir())}
 	for name, text := range map[string]string{"nodes/n1/qemu-server/100.conf": "", "nodes/n2/qemu-server/101.conf": "", files.Resources: "vm: 100\n\tstate stopped\n\n"} {
 		if err := tr.Write(name, text); err != nil {
 			t.Fatal(err)
@@ -41,7 +42,7 @@ func TestTasksPassWishesOn(t *testing.T) {
 }
 
 func TestWhatAStoppedLRMCannotDoIsRefused(t *testing.T) {
-	tr := files.Tree{Root: t.TempDir()}
+	tr := files.Tree{Root: pvefs.At(t.TempDir())}
 	for name, text := range map[string]string{
 		"nodes/n1/qemu-server/100.conf": "", files.Resources: "vm: 100\n", files.Status: `{"service_status":{"vm:100":{"node":"n1","state":"freeze"}}}`,
 		files.LRMStatus("n1"): `{"mode":"restart","stopped":1}`, files.LRMStatus("n2"): `{"mode":"restart","stopped":1}`,

@@ -19,7 +19,7 @@ import (
 
 // checkOtherNodes judges the other nodes for a service. A file that cannot be read costs only the warnings.
 func (d domain) checkOtherNodes(sid string, way placement.Way) map[string]placement.Verdict {
-	tree, verdicts := view.Dir(d.Root), map[string]placement.Verdict{}
+	tree, verdicts := view.Of(d.Root), map[string]placement.Verdict{}
 	id, _ := layout.ParseVMID(vmid(sid))
 	g, _, e1 := tree.Locate(id)
 	needs, e2 := placement.ReadNeeds(tree, g)

@@ -10,12 +10,16 @@ import (
 	"etcpve/agents/ha/files"
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/cfs/layout/statefile"
 )
 
 // Admission keeps HA guests off a node that would not be fenced. The agents of guests and the target
 // of a migration ask it. Its fields are those of the Options.
-type Admission struct{ Tree, RunDir string }
+type Admission struct {
+	Tree   pvefs.Tree
+	RunDir string
+}
 
 // WhyNotAdmitted says why a guest must not start or arrive on the local node g.Node now; "" if it may.
 func (a Admission) WhyNotAdmitted(g layout.Guest) string {

@@ -2,7 +2,6 @@ package node
 
 import (
 	"errors"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -47,7 +46,7 @@ func (c cluster) Offline() (nodes []string) {
 
 // Consistent reports whether the cluster file system is there.
 func (c cluster) Consistent() bool {
-	_, err := os.Stat(filepath.Join(c.files.Root, "nodes", c.node))
+	_, err := c.files.Root.Stat(filepath.Join("nodes", c.node))
 	return err == nil && c.isMounted()
 }
 

@@ -23,7 +23,7 @@ import (
 // disks and no replication counts too once its node is lost: no other node has its data. So does
 // a container that cannot leave its node, and a VM that cannot leave a node in maintenance.
 func (s crmStore) readCopies(v *crm.View) error {
-	tree := cmp.Or(s.files.View, view.Dir(s.files.Root))
+	tree := cmp.Or(s.files.View, view.Of(s.files.Root))
 	jobs, e1 := replica.ReadJobs(tree)
 	names, e2 := tree.List(replica.Dir)
 	if errors.Is(e2, fs.ErrPermission) { // a plan for a user other than root
@@ -135,7 +135,7 @@ func (g guests) useCopyIfSourceIsLost(at layout.Guest, target string, failure er
 	if failure == nil || !strings.Contains(failure.Error(), replica.ErrSourceLost.Error()) { // a task's error is text
 		return failure
 	}
-	tree := view.Dir(g.files.Root)
+	tree := view.Of(g.files.Root)
 	r, e1 := replica.Read(tree, at.VMID)
 	jobs, e2 := replica.ReadJobs(tree)
 	own := jobs.Of(at.VMID, g.node, r)
@@ -157,7 +157,7 @@ func (g guests) moveWithoutVolumes(at layout.Guest, target string) error {
 
 // checkOwnCopy fails for a guest that was recovered to this node, whose copy of it cannot be activated.
 func (g guests) checkOwnCopy(at layout.Guest) error {
-	r, err := replica.Read(view.Dir(g.files.Root), at.VMID)
+	r, err := replica.Read(view.Of(g.files.Root), at.VMID)
 	if err != nil { // the guest's agent does not start it either, and waits for the record
 		return nil
 	}
@@ -169,7 +169,7 @@ func (g guests) checkOwnCopy(at layout.Guest) error {
 
 // leavesDamagedCopy reports whether a guest that cannot start from this node's copy goes to a node that has its data.
 func (g guests) leavesDamagedCopy(at layout.Guest, target string) bool {
-	r, err := replica.Read(view.Dir(g.files.Root), at.VMID)
+	r, err := replica.Read(view.Of(g.files.Root), at.VMID)
 	if err != nil {
 		return false
 	}

@@ -28,7 +28,7 @@ func TestAGuestWithLocalDisksAndNoCopyIsNotRecovered(t *testing.T) {
 	if all, err := PlanRecovery(tree.Root, []string{"n1"}); err != nil || all["vm:100"].Obstacle == "" || all["vm:101"].Target != "n2" {
 		t.Errorf("got %+v, %v; want only vm:101 recovered", all, err)
 	}
-	got := fmt.Sprint(warnOfLocalDisks(view.Dir(tree.Root), []crm.Verdict{{SID: "vm:100", Node: "n1"}, {SID: "vm:101", Node: "n1"}}))
+	got := fmt.Sprint(warnOfLocalDisks(view.Of(tree.Root), []crm.Verdict{{SID: "vm:100", Node: "n1"}, {SID: "vm:101", Node: "n1"}}))
 	if want := "[{warning HA cannot recover guests with local disks and no replication job: vm:100}]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}

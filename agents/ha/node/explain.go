@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"etcpve/agents/ha/crm"
@@ -22,14 +21,14 @@ const explained = 24 << 10
 // round; the newest document is shown.
 func (a *Agent) explain(out crm.Outcome) {
 	a.explainRules(out.Ignored)
-	text, err := os.ReadFile(filepath.Join(a.Tree, files.Resources))
+	text, err := a.Tree.ReadFile(files.Resources)
 	if err != nil && !os.IsNotExist(err) {
 		a.Log.Warn("cannot publish the reasons for HA decisions", "path", files.Resources, "err", err)
 		return
 	}
 	report := reconcile.Report{Path: files.Resources, Content: text}
 	verdicts := out.Explain()
-	report.Lines = append(lines(verdicts, explained), warnOfLocalDisks(view.Dir(a.Tree), verdicts)...)
+	report.Lines = append(lines(verdicts, explained), warnOfLocalDisks(view.Of(a.Tree), verdicts)...)
 	if len(out.SlowNodes) > 0 {
 		report.Lines = append(report.Lines, reconcile.Line{Key: "warning", Value: "ha-lease is not in effect on " + strings.Join(out.SlowNodes, ", ") +
 			": it needs a watchdog device and this release; the node's HA log has the reason"})
@@ -38,7 +37,7 @@ func (a *Agent) explain(out crm.Outcome) {
 }
 
 func (a *Agent) explainRules(ignored []crm.Ignored) {
-	text, err := os.ReadFile(filepath.Join(a.Tree, files.Rules))
+	text, err := a.Tree.ReadFile(files.Rules)
 	if err != nil {
 		return // without rules there is nothing to say
 	}

@@ -8,6 +8,7 @@ import (
 	"etcpve/agents/ha"
 	"etcpve/agents/ha/crm"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Recovery is what becomes of a service whose node has failed.
@@ -28,8 +29,8 @@ const afterFencing = 600
 
 // PlanRecovery returns, by service, how the master would recover the services of failed nodes. It
 // runs the master's rounds on a copy of the manager status. Disabled services are left out.
-func PlanRecovery(tree string, failed []string) (map[string]Recovery, error) {
-	store := New(Options{Tree: tree, Log: slog.New(slog.DiscardHandler)}).dryStore(view.Dir(tree))
+func PlanRecovery(tree pvefs.Tree, failed []string) (map[string]Recovery, error) {
+	store := New(Options{Tree: tree, Log: slog.New(slog.DiscardHandler)}).dryStore(view.Of(tree))
 	v, err := store.View()
 	if err != nil {
 		return nil, err

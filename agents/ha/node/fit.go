@@ -9,11 +9,12 @@ import (
 	"etcpve/agents/ha/crm"
 	"etcpve/agents/kit/sample"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A fitChecker answers the questions of one round. It reads each guest and node once, when first asked.
 type fitChecker struct {
-	root      string
+	root      pvefs.Tree
 	tree      *view.View
 	resources map[string]ha.Resource
 	samples   func() (sample.Samples, error)
@@ -23,7 +24,7 @@ type fitChecker struct {
 
 func (s crmStore) newFitChecker(resources map[string]ha.Resource) fitChecker {
 	root := s.files.Root
-	return fitChecker{root: root, tree: cmp.Or(s.files.View, view.Dir(root)), resources: resources, needs: map[string]placement.Needs{}, nodes: map[string]placement.Node{},
+	return fitChecker{root: root, tree: cmp.Or(s.files.View, view.Of(root)), resources: resources, needs: map[string]placement.Needs{}, nodes: map[string]placement.Node{},
 		samples: sync.OnceValues(func() (sample.Samples, error) { return sample.Read(root) })}
 }
 

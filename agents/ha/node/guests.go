@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -22,6 +21,7 @@ import (
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Waits for a guest's agent.
@@ -117,18 +117,18 @@ func (g guests) Start(sid string) error {
 }
 
 // isFrozenAtStart reports whether a VM has the option freeze, with which its start ends before its CPUs run.
-func isFrozenAtStart(tree string, at layout.Guest) bool {
-	c, _, err := view.Dir(tree).Guest(at)
+func isFrozenAtStart(tree pvefs.Tree, at layout.Guest) bool {
+	c, _, err := view.Of(tree).Guest(at)
 	return err == nil && at.Kind == layout.QEMU && c.Main.Bool(at.Kind, "freeze")
 }
 
 // isPausedByOperator reports whether a guest is to be paused, and not by a task, which would hold its lock.
 // HA keeps such a guest paused when it has to start it anew.
-func isPausedByOperator(tree string, at layout.Guest) bool {
+func isPausedByOperator(tree pvefs.Tree, at layout.Guest) bool {
 	if !power.IsPaused(tree, at.VMID) {
 		return false
 	}
-	c, _, err := view.Dir(tree).Guest(at)
+	c, _, err := view.Of(tree).Guest(at)
 	return err == nil && !c.Main.Has("lock")
 }
 
@@ -138,7 +138,7 @@ func (g guests) Stop(sid string, timeout *int) error {
 	if err != nil {
 		return err
 	}
-	if _, found, err := view.Dir(g.files.Root).Locate(at.VMID); err == nil && !found && g.runners[at.Kind] != nil {
+	if _, found, err := view.Of(g.files.Root).Locate(at.VMID); err == nil && !found && g.runners[at.Kind] != nil {
 		g.kill(at) // without a configuration it has no power file
 		return g.await(killWait, func() bool { return !g.Running(sid) })
 	}
@@ -216,7 +216,7 @@ func (g guests) restorePause(sid string, vmid uint32) {
 
 // hasArrived reports whether a node has a guest's file, and no other node holds the guest.
 func (g guests) hasArrived(at layout.Guest) bool {
-	v := view.Dir(g.files.Root)
+	v := view.Of(g.files.Root)
 	there, _ := v.Exists(at.Path())
 	r, err := holding.Read(v, at.VMID)
 	return there && err == nil && !r.IsElsewhere(at.Node)
@@ -314,9 +314,9 @@ func moveConfig(t files.Tree, from, to layout.Guest) error {
 	if from == to {
 		return nil
 	}
-	err := os.Rename(filepath.Join(t.Root, from.Path()), filepath.Join(t.Root, to.Path()))
+	err := t.Root.Rename(from.Path(), to.Path())
 	if os.IsNotExist(err) {
-		if _, e := os.Stat(filepath.Join(t.Root, to.Path())); e == nil {
+		if _, e := t.Root.Stat(to.Path()); e == nil {
 			return nil
 		}
 	}

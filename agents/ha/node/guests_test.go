@@ -31,7 +31,7 @@ func TestTheMoveOfAStoppedContainerAllowsForItsStart(t *testing.T) {
 		}
 	}()
 	await.Contains(t, "the request", func() (text string) {
-		names, _ := filepath.Glob(filepath.Join(tree.Root, "nodes/n1/tasks/*"))
+		names, _ := filepath.Glob(tree.Root.Path("nodes/n1/tasks/*"))
 		for _, name := range names {
 			content, _ := os.ReadFile(name)
 			text += string(content)

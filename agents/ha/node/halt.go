@@ -91,7 +91,7 @@ func (h halter) killIfOverdue(sid string, c *guest.Config, timeLeft time.Duratio
 
 // readConfigs gives a guest whose file cannot be read the default order and timeout.
 func (h halter) readConfigs(sids []string) (all []*guest.Config) {
-	tree := view.Dir(h.agent.Tree)
+	tree := view.Of(h.agent.Tree)
 	for _, sid := range sids {
 		at, err := guestOf(sid, h.agent.Node)
 		if err != nil {

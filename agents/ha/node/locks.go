@@ -9,6 +9,7 @@ import (
 	"etcpve/agents/ha"
 	"etcpve/agents/ha/fence"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // lockMargin is how long before its end a lock is no longer taken for one's own:
@@ -33,8 +34,8 @@ type hold struct {
 	asked time.Time // when its last renewal was asked for
 }
 
-func newLocks(root string, c clock) *locks {
-	return &locks{dir: filepath.Join(root, layout.LockDir), life: c.of(layout.LockLifetime - lockMargin), held: map[string]hold{}}
+func newLocks(root pvefs.Tree, c clock) *locks {
+	return &locks{dir: root.Path(layout.LockDir), life: c.of(layout.LockLifetime - lockMargin), held: map[string]hold{}}
 }
 
 // resume takes over the hold that an earlier process of this node had of the manager's own lock,

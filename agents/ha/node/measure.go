@@ -129,7 +129,7 @@ func (s crmStore) configured(sid string, r ha.Resource) (use schedule.Service, e
 	if err != nil {
 		return use, err
 	}
-	c, _ := cmp.Or(s.files.View, view.Dir(s.files.Root)).ParseGuest(at.Kind, at.VMID, text)
+	c, _ := cmp.Or(s.files.View, view.Of(s.files.Root)).ParseGuest(at.Kind, at.VMID, text)
 	number := func(key string, otherwise float64) float64 {
 		if n, err := strconv.ParseFloat(c.Main.Get(key), 64); err == nil {
 			return n

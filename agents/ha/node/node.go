@@ -28,6 +28,7 @@ import (
 	"etcpve/agents/kit/notification"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // leaveLimit is how long the CRM may take to end.
@@ -41,11 +42,11 @@ const DefaultRun = "/run/pve-ha"
 
 // Options say where and for whom CRM and LRM work. Tree, Node and Log are required.
 type Options struct {
-	Tree   string // where the cluster file system is mounted
-	Node   string // the local node
-	RunDir string // for the watchdog's socket and what a restart needs; default /run/pve-ha
-	Device string // the watchdog; default that of fence.FindDevice
-	Speed  int    // for tests: how much faster than time the managers' clocks go
+	Tree   pvefs.Tree // where the cluster file system is mounted
+	Node   string     // the local node
+	RunDir string     // for the watchdog's socket and what a restart needs; default /run/pve-ha
+	Device string     // the watchdog; default that of fence.FindDevice
+	Speed  int        // for tests: how much faster than time the managers' clocks go
 	Guests map[layout.Kind]kinds.Runner
 	Log    *slog.Logger
 

@@ -25,16 +25,17 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/sample"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
+	"etcpve/cfs/layout/statefile"
 	"etcpve/fixtures/guestlist"
 )
 
 // plant writes files of a tree.
 func plant(t *testing.T, all map[string]string) files.Tree {
 	t.Helper()
-	tree := files.Tree{Root: t.TempDir()}
+	tree := files.Tree{Root: pvefs.At(t.TempDir())}
 	for _, dir := range []string{"priv/lock", "power", "ha", "nodes/n1/qemu-server", "nodes/n2/qemu-server"} {
-		if err := os.MkdirAll(filepath.Join(tree.Root, dir), 0o755); err != nil {
+		if err := os.MkdirAll(tree.Root.Path(dir), 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -86,7 +87,7 @@ func TestLockBelongsToWhoMadeIt(t *testing.T) {
 
 func TestLockThatWasTakenFromUsIsNotRenewed(t *testing.T) {
 	tree := plant(t, nil)
-	path := filepath.Join(tree.Root, "priv/lock/x")
+	path := tree.Root.Path("priv/lock/x")
 	l := newLocks(tree.Root, clock{speed: 1})
 	if l.Try("x", ha.DefaultLease) != ha.Taken {
 		t.Fatal("not taken")
@@ -141,7 +142,7 @@ func TestARestartOfTheFileSystemCostsNeitherLockNorGuests(t *testing.T) {
 		t.Fatalf("no status or no lock: %v", err)
 	}
 	away := filepath.Join(t.TempDir(), "away")
-	if err := errors.Join(os.Rename(tree.Root, away), os.Mkdir(tree.Root, 0o755)); err != nil {
+	if err := errors.Join(os.Rename(tree.Root.Dir(), away), os.Mkdir(tree.Root.Dir(), 0o755)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := store.Status(); !errors.Is(err, errUnmounted) || !slices.Equal(announced, []string{"vm:100"}) {
@@ -150,7 +151,7 @@ func TestARestartOfTheFileSystemCostsNeitherLockNorGuests(t *testing.T) {
 	if got := l.Try("x", ha.DefaultLease); got != ha.Refused {
 		t.Errorf("without a mount: got %v, want the lock refused", got)
 	}
-	if err := errors.Join(os.Remove(tree.Root), os.Rename(away, tree.Root)); err != nil {
+	if err := errors.Join(os.Remove(tree.Root.Dir()), os.Rename(away, tree.Root.Dir())); err != nil {
 		t.Fatal(err)
 	}
 	if got := l.Try("x", ha.DefaultLease); got != ha.Renewed {
@@ -326,7 +327,7 @@ func TestReasonToLeave(t *testing.T) {
 		}
 	}
 	a := New(Options{RunDir: t.TempDir()})
-	if err := draft.Save(filepath.Join(a.RunDir, leaveFile), []byte("reboot\n"), 0o600); err != nil {
+	if err := statefile.WriteUnsynced(filepath.Join(a.RunDir, leaveFile), []byte("reboot\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if got := a.reason(t.Context(), answers{err: errors.New("no systemd")}); got != lrm.Reboot {
@@ -371,7 +372,7 @@ func TestAgentLeadsAndLeaves(t *testing.T) {
 	if err := a.Leave(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	locks, err := os.ReadDir(filepath.Join(tree.Root, "priv/lock"))
+	locks, err := os.ReadDir(tree.Root.Path("priv/lock"))
 	if err != nil || slices.ContainsFunc(locks, func(e os.DirEntry) bool { return strings.HasPrefix(e.Name(), "ha_") }) {
 		t.Errorf("locks left: %v, %v", locks, err)
 	}
@@ -489,7 +490,7 @@ func TestAnUnchangedStatusIsOnlyTouched(t *testing.T) {
 		names, began := []string{files.Status, files.LRMStatus("n2")}, time.Now().Unix()
 		for _, name := range names {
 			old := regexp.MustCompile(`"timestamp":\d+`).ReplaceAllString(read(t, tree, name), oldTimestamp)
-			if err := errors.Join(tree.Write(name, old), os.Chtimes(filepath.Join(tree.Root, name), time.Time{}, time.Unix(1, 0))); err != nil {
+			if err := errors.Join(tree.Write(name, old), os.Chtimes(tree.Root.Path(name), time.Time{}, time.Unix(1, 0))); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -19,7 +19,7 @@ import (
 // the given contents. It runs that round on a copy of the manager status, once for the tree as
 // it is and once with the files. Only one node answers: the master, or else the first that is online.
 func (a *Agent) PlanFiles(_ context.Context, changed map[string][]byte) (plans []reconcile.KeyPlan, err error) {
-	tree := view.Dir(a.Tree)
+	tree := view.Of(a.Tree)
 	recording, reads := tree.Recording()
 	before, err := a.dryStore(recording).View()
 	if !slices.ContainsFunc(tree.With(changed).Replaced(), reads.Affected) {

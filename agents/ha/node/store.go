@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -24,7 +23,7 @@ import (
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/txdir"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // version is what nodes are known by to the conversion of groups: all nodes that
@@ -127,7 +126,7 @@ func (s crmStore) GuestLock(sid string) string {
 // RunsOn returns the node whose holder record says that it runs a guest, or "".
 func (s crmStore) RunsOn(sid string) (string, error) {
 	vmid, _ := layout.ParseVMID(idOf(sid)) // an invalid VMID has no record
-	held, err := holding.Read(view.Dir(s.files.Root), vmid)
+	held, err := holding.Read(view.Of(s.files.Root), vmid)
 	if err != nil || !held.Runs() || !held.Holds(stacks[ha.TypeOf(sid)]) {
 		return "", err
 	}
@@ -238,8 +237,8 @@ func (s crmStore) steal(c crm.Steal) error {
 		return err
 	}
 	defer holder.RemoveIfReleased(s.ctx, s.files.Root, to.VMID) // one that stays holds nothing
-	return txdir.Together(s.ctx, s.files.Root, fmt.Sprintf("recover %s from node %s", c.SID, c.Fenced), func(tree string) error {
-		from, found, err := view.Dir(tree).Locate(to.VMID) // it may have been moved or removed while the guest ran
+	return s.files.Root.Together(s.ctx, fmt.Sprintf("recover %s from node %s", c.SID, c.Fenced), func(tree pvefs.Tree) error {
+		from, found, err := view.Of(tree).Locate(to.VMID) // it may have been moved or removed while the guest ran
 		if err == nil && found && !staysPaused(tree, c.SID, from) {
 			err = power.WriteIfConfigured(tree, to.VMID, power.Stopped)
 		}
@@ -252,7 +251,7 @@ func (s crmStore) steal(c crm.Steal) error {
 		if err := moveConfig(files.Tree{Root: tree}, layout.Guest{VMID: to.VMID, Node: from.Node, Kind: to.Kind}, to); err != nil || !c.Unlock {
 			return err
 		}
-		guests := conf.Files{Tree: tree, Node: to.Node, Kind: to.Kind, Patience: conf.Impatient}
+		guests := conf.Files{Tree: tree, Node: to.Node, Kind: to.Kind}
 		return guests.Edit(s.ctx, to.VMID, func(now *guest.Config) error {
 			now.Main.Delete("lock")
 			return nil
@@ -261,11 +260,11 @@ func (s crmStore) steal(c crm.Steal) error {
 }
 
 // staysPaused reports whether a recovery is to start a guest paused.
-func staysPaused(tree, sid string, at layout.Guest) bool {
+func staysPaused(tree pvefs.Tree, sid string, at layout.Guest) bool {
 	if !isPausedByOperator(tree, at) {
 		return false
 	}
-	services, err := view.Dir(tree).HA()
+	services, err := view.Of(tree).HA()
 	request, _ := ha.ParseRequest(services[sid])
 	return err == nil && request == ha.WantStarted
 }
@@ -298,7 +297,7 @@ func (s crmStore) convert(c crm.ConvertGroups) error {
 	if err != nil {
 		return err
 	}
-	if err := os.Remove(filepath.Join(s.files.Root, files.Groups)); !os.IsNotExist(err) {
+	if err := s.files.Root.Remove(files.Groups); !os.IsNotExist(err) {
 		return err
 	}
 	return nil
@@ -355,6 +354,6 @@ func (s *lrmStore) Publish(status ha.LRMStatus) error {
 // published reports whether the status is there: a node that joins a cluster
 // finds another tree.
 func (s *lrmStore) published() bool {
-	_, err := os.Stat(filepath.Join(s.files.Root, files.LRMStatus(s.node)))
+	_, err := s.files.Root.Stat(files.LRMStatus(s.node))
 	return err == nil
 }

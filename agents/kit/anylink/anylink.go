@@ -8,6 +8,7 @@ import (
 
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // fallbackDelay is the head start of a node's first link over its other links.
@@ -75,9 +76,9 @@ func withFallback(dial dialFunc, hosts func() []string) dialFunc {
 }
 
 // Dialer returns a dial that falls back to the same port on the other links of a node.
-func Dialer(dial dialFunc, tree, node string) dialFunc {
+func Dialer(dial dialFunc, tree pvefs.Tree, node string) dialFunc {
 	return withFallback(dial, func() []string {
-		hosts, _ := Addresses(view.Dir(tree), node) // without them, the first link's error is reported
+		hosts, _ := Addresses(view.Of(tree), node) // without them, the first link's error is reported
 		return hosts
 	})
 }

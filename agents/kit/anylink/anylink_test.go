@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +13,7 @@ import (
 
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 type dialed struct {
@@ -49,12 +49,12 @@ func TestAnotherLinkIsUsedOnlyIfTheFirstFails(t *testing.T) {
 }
 
 func TestTheLinksOfANodeAreRead(t *testing.T) {
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	root := corosync.New("lab", corosync.Node{Name: "n1", ID: 1, Addresses: map[int]string{0: "192.0.2.1", 1: "198.51.100.1"}})
-	if err := os.WriteFile(filepath.Join(tree, corosync.File), []byte(corosync.Format(root)), 0o600); err != nil {
+	if err := os.WriteFile(tree.Path(corosync.File), []byte(corosync.Format(root)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	got, err := Addresses(view.Dir(tree), "n1")
+	got, err := Addresses(view.Of(tree), "n1")
 	if want := []string{"192.0.2.1", "198.51.100.1"}; !slices.Equal(got, want) {
 		t.Errorf("got %v (%v), want %v", got, err, want)
 	}

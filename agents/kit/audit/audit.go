@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"time"
@@ -16,11 +15,12 @@ import (
 
 	"etcpve/cfs/format/clusterlog"
 	"etcpve/cfs/format/user"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Log adds an entry about something that a user or token did.
-func Log(tree, tag string, priority int, user, message string) {
-	f, err := os.OpenFile(filepath.Join(tree, clusterlog.File), os.O_WRONLY|os.O_APPEND, 0)
+func Log(tree pvefs.Tree, tag string, priority int, user, message string) {
+	f, err := os.OpenFile(tree.Path(clusterlog.File), os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
 		return
 	}
@@ -46,7 +46,7 @@ const invalidName = "(invalid)"
 
 // Log records a failed login from an address. Of what the client sent, only a well-formed
 // user or token ID is logged, so nobody can forge an entry.
-func (f *Failures) Log(tree, name, address string) {
+func (f *Failures) Log(tree pvefs.Tree, name, address string) {
 	if !f.admit(tree) {
 		return
 	}
@@ -59,7 +59,7 @@ func (f *Failures) Log(tree, name, address string) {
 
 // admit counts a failure and reports whether it gets its own entry. The others are summed up
 // when the window ends.
-func (f *Failures) admit(tree string) bool {
+func (f *Failures) admit(tree pvefs.Tree) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.count <= maxFailures && time.Since(f.since) >= failureWindow {
@@ -71,7 +71,7 @@ func (f *Failures) admit(tree string) bool {
 	return f.count <= maxFailures
 }
 
-func (f *Failures) summarize(tree string) {
+func (f *Failures) summarize(tree pvefs.Tree) {
 	f.mu.Lock()
 	more := f.count - maxFailures
 	f.count = 0

@@ -18,17 +18,17 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Collection is a file in which each thing has a section.
 type Collection struct {
-	Tree, File string
-	Of         *section.Definition
-	Kind       string // of the sections that are meant; "" for all
-	ID         string // what names a thing, in parameters and answers
-	Noun       string // what a thing is called
+	Tree pvefs.Tree
+	File string
+	Of   *section.Definition
+	Kind string // of the sections that are meant; "" for all
+	ID   string // what names a thing, in parameters and answers
+	Noun string // what a thing is called
 
 	Absent     int    // the status for a thing that does not exist; default 500
 	AbsentText string // the message for it, with %s for its name, where clients know other words than the usual ones
@@ -64,11 +64,11 @@ func (k Collection) Named(keys schema.Keys) schema.Keys {
 	return keys.With(schema.Keys{k.ID: schema.Named("pve-configid").Must().Help("The ID of this configuration entry.")})
 }
 
-func (k Collection) path() string { return filepath.Join(k.Tree, k.File) }
+func (k Collection) path() string { return k.File }
 
 // Read returns the sections that are meant, and the digest of the file.
 func (k Collection) Read() ([]section.Parsed, string, error) {
-	text, err := treefile.ReadFile(k.path())
+	text, err := k.Tree.ReadFile(k.path())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, "", err
 	}
@@ -169,12 +169,12 @@ func (k Collection) Show(_ context.Context, c *method.Call) (any, error) {
 
 // edit changes the file as a whole, or leaves it.
 func (k Collection) edit(ctx context.Context, c *method.Call, change func(*section.Document) error) error {
-	if dir := filepath.Dir(k.path()); dir != k.Tree {
-		if err := treefile.MkdirAll(dir, 0o755); err != nil {
+	if dir := filepath.Dir(k.path()); dir != "." {
+		if err := k.Tree.MkdirAll(dir); err != nil {
 			return err
 		}
 	}
-	return draft.Edit(ctx, k.path(), 0o640, func(text string) (string, error) {
+	return k.Tree.Edit(ctx, k.path(), func(text string) (string, error) {
 		if digest := c.Values["digest"]; digest != "" && digest != layout.Digest(text) {
 			return "", errors.New("detected modified configuration - file changed by other user? Try again")
 		}

@@ -10,18 +10,19 @@ import (
 
 	"etcpve/agents/kit/reading"
 	"etcpve/cfs/format/pveproxy"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // CertificateOf returns a function that gives the present certificate of a node, which may be renewed
 // at any time. One that cannot be used is logged, and the next counts. Nobody may change the result.
 // The settings file is /etc/default/pveproxy, which may name a key outside the tree.
-func CertificateOf(tree, node, settingsFile string, log *slog.Logger) func() (*tls.Certificate, error) {
+func CertificateOf(tree pvefs.Tree, node, settingsFile string, log *slog.Logger) func() (*tls.Certificate, error) {
 	pairs := &keyPairs{}
 	pairs.files.Parse = func(_ string, text []byte) string { return string(text) }
 	keyFiles := &reading.Files[string]{Parse: func(_ string, text []byte) string { return pveproxy.Parse(string(text)).KeyFile }}
 	return func() (*tls.Certificate, error) {
-		custom, cluster := filepath.Join(tree, "nodes", node, Certificates[0]), filepath.Join(tree, "nodes", node, Certificates[1])
-		keyFile, _ := keyFiles.Read(settingsFile) // an absent file names none, and an unreadable one closes the API's port
+		custom, cluster := tree.Path("nodes", node, Certificates[0]), tree.Path("nodes", node, Certificates[1])
+		keyFile, _ := readAnywhere(keyFiles, settingsFile) // an absent file names none, and an unreadable one closes the API's port
 		for _, paths := range [][2]string{{custom + ".pem", keyFile}, {custom + ".pem", custom + ".key"}, {cluster + ".pem", cluster + ".key"}} {
 			if paths[1] == "" {
 				continue
@@ -38,6 +39,11 @@ func CertificateOf(tree, node, settingsFile string, log *slog.Logger) func() (*t
 	}
 }
 
+// readAnywhere reads a file that need not be in the tree.
+func readAnywhere(files *reading.Files[string], path string) (string, error) {
+	return files.Read(pvefs.At(filepath.Dir(path)), filepath.Base(path))
+}
+
 // keyPairs saves reading and checking the same private key for each connection.
 type keyPairs struct {
 	files reading.Files[string]
@@ -50,11 +56,11 @@ type keyPair struct {
 }
 
 func (p *keyPairs) load(chainFile, keyFile string) (*tls.Certificate, error) {
-	chain, err := p.files.Read(chainFile)
+	chain, err := readAnywhere(&p.files, chainFile)
 	if err != nil {
 		return nil, err
 	}
-	key, err := p.files.Read(keyFile)
+	key, err := readAnywhere(&p.files, keyFile)
 	if err != nil {
 		return nil, err
 	}

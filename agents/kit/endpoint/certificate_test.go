@@ -13,7 +13,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
+	"etcpve/cfs/layout/statefile"
 )
 
 // savePair saves a new certificate and its key as stem.pem and stem.key.
@@ -23,16 +24,16 @@ func savePair(t *testing.T, stem string, serial int64) {
 	certificate, e2 := x509.CreateCertificate(rand.Reader, template, template, public, private)
 	key, e3 := x509.MarshalPKCS8PrivateKey(private)
 	if err := errors.Join(e1, e2, e3, os.MkdirAll(filepath.Dir(stem), 0o700),
-		draft.Save(stem+".pem", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}), 0o600),
-		draft.Save(stem+".key", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}), 0o600)); err != nil {
+		statefile.WriteUnsynced(stem+".pem", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}), 0o600),
+		statefile.WriteUnsynced(stem+".key", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}), 0o600)); err != nil {
 		t.Fatal(err)
 	}
 }
 
 func TestTheCertificateFollowsItsFiles(t *testing.T) {
-	tree := t.TempDir()
-	dir := filepath.Join(tree, "nodes", "n1")
-	present := CertificateOf(tree, "n1", tree+"/pveproxy", slog.New(slog.DiscardHandler))
+	tree := pvefs.At(t.TempDir())
+	dir := "nodes/n1"
+	present := CertificateOf(tree, "n1", tree.Path("pveproxy"), slog.New(slog.DiscardHandler))
 	expect := func(when string, serial int64) {
 		t.Helper()
 		if c, err := present(); err != nil {
@@ -47,27 +48,27 @@ func TestTheCertificateFollowsItsFiles(t *testing.T) {
 			t.Errorf("%s: other nodes accept any certificate", when)
 		}
 	}
-	savePair(t, dir+"/pve-ssl", 1)
+	savePair(t, tree.Path(dir+"/pve-ssl"), 1)
 	expect("at first", 1)
-	savePair(t, dir+"/pve-ssl", 2)
+	savePair(t, tree.Path(dir+"/pve-ssl"), 2)
 	expect("after a renewal", 2)
-	savePair(t, dir+"/pveproxy-ssl", 3)
+	savePair(t, tree.Path(dir+"/pveproxy-ssl"), 3)
 	expect("with one of the administrator", 3)
-	if err := draft.Save(dir+"/pveproxy-ssl.key", []byte("damaged"), 0o600); err != nil {
+	if err := tree.Save(dir+"/pveproxy-ssl.key", []byte("damaged")); err != nil {
 		t.Fatal(err)
 	}
 	expect("when its key is damaged", 2)
 
 	cluster, _ := NodeFingerprint(tree, "n1")
 	outside := filepath.Join(t.TempDir(), "secret.key")
-	savePair(t, dir+"/pveproxy-ssl", 4)
-	if err := errors.Join(os.Rename(dir+"/pveproxy-ssl.key", outside), draft.Save(tree+"/pveproxy", []byte("TLS_KEY_FILE="+outside), 0o600)); err != nil {
+	savePair(t, tree.Path(dir+"/pveproxy-ssl"), 4)
+	if err := errors.Join(os.Rename(tree.Path(dir+"/pveproxy-ssl.key"), outside), tree.Save("pveproxy", []byte("TLS_KEY_FILE="+outside))); err != nil {
 		t.Fatal(err)
 	}
 	expect("with TLS_KEY_FILE", 4)
 	if got, err := JoinFingerprint(tree, "n1"); got != cluster {
 		t.Errorf("with TLS_KEY_FILE, a joining node expects %s (%v), want the cluster's %s", got, err, cluster)
 	}
-	savePair(t, dir+"/pveproxy-ssl", 5)
+	savePair(t, tree.Path(dir+"/pveproxy-ssl"), 5)
 	expect("after a renewal with a new key in the tree", 5)
 }

@@ -13,8 +13,8 @@ import (
 	"path/filepath"
 
 	"etcpve/agents/kit/anylink"
-	"etcpve/cfs/format/members"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Port is where the API is served, as by Proxmox VE.
@@ -29,12 +29,8 @@ var ErrUnknown = errors.New("no such cluster node")
 
 // Node returns a client of another node of the cluster, which is known by its certificates
 // in the tree, and its address with port. The client uses the node's other links if that address fails.
-func Node(tree, node string) (c *Client, host string, err error) {
-	text, err := treefile.ReadFile(filepath.Join(tree, ".members"))
-	if err != nil {
-		return nil, "", err
-	}
-	m, err := members.Parse(text)
+func Node(tree pvefs.Tree, node string) (c *Client, host string, err error) {
+	m, err := view.Of(tree).Members()
 	if err != nil {
 		return nil, "", err
 	}
@@ -62,7 +58,7 @@ type Signer interface {
 }
 
 // NodeAs returns a client of another node of the cluster that is logged in as a user.
-func NodeAs(tree, node, user string, signer Signer) (*Client, error) {
+func NodeAs(tree pvefs.Tree, node, user string, signer Signer) (*Client, error) {
 	ticket, e1 := signer.Ticket(user)
 	token, e2 := signer.CSRFToken(user)
 	c, _, e3 := Node(tree, node)
@@ -75,7 +71,7 @@ func NodeAs(tree, node, user string, signer Signer) (*Client, error) {
 }
 
 // trustNode accepts both certificates of a node: only that node knows whether it has a key outside the tree.
-func trustNode(tree, node string) (*tls.Config, error) {
+func trustNode(tree pvefs.Tree, node string) (*tls.Config, error) {
 	all, err := nodeFingerprints(tree, node, func(_, _ []byte) bool { return true })
 	if err != nil {
 		return nil, err
@@ -93,12 +89,12 @@ func trustNode(tree, node string) (*tls.Config, error) {
 
 // NodeFingerprint is that of the certificate with which a node serves its API: the
 // administrator's unless the tree has a key for it that does not fit.
-func NodeFingerprint(tree, node string) (string, error) {
+func NodeFingerprint(tree pvefs.Tree, node string) (string, error) {
 	return first(nodeFingerprints(tree, node, func(chain, key []byte) bool { return len(key) == 0 || isPair(chain, key) }))
 }
 
 // JoinFingerprint is that of a certificate which a node shows to one that joins. Its key is in the tree.
-func JoinFingerprint(tree, node string) (string, error) {
+func JoinFingerprint(tree pvefs.Tree, node string) (string, error) {
 	return first(nodeFingerprints(tree, node, isPair))
 }
 
@@ -115,13 +111,13 @@ func isPair(chain, key []byte) bool {
 }
 
 // nodeFingerprints returns at least one, in the order of Certificates. The administrator's is among them if it counts.
-func nodeFingerprints(tree, node string, counts func(chain, key []byte) bool) (all []string, _ error) {
+func nodeFingerprints(tree pvefs.Tree, node string, counts func(chain, key []byte) bool) (all []string, _ error) {
 	for _, name := range Certificates {
-		stem := filepath.Join(tree, "nodes", node, name)
-		chain, err := treefile.ReadFile(stem + ".pem")
+		stem := filepath.Join("nodes", node, name)
+		chain, err := tree.ReadFile(stem + ".pem")
 		var key []byte
 		if err == nil && name == Certificates[0] {
-			key, err = treefile.ReadFile(stem + ".key")
+			key, err = tree.ReadFile(stem + ".key")
 		}
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			return nil, err

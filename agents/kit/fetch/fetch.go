@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/proxy"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Limits of an index, a key or a list of checksums.
@@ -31,7 +32,7 @@ const maxRedirects = 10
 
 // A Client fetches through the proxy of a cluster.
 type Client struct {
-	Tree string // the cluster file system
+	Tree pvefs.Tree // the cluster file system
 	// OnlyHTTPS refuses a URL or a redirect without TLS. It is for files that nothing else verifies.
 	OnlyHTTPS bool
 }

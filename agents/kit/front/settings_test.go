@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/statefile"
 	"etcpve/fixtures/await"
 	"etcpve/fixtures/loopback"
 )
@@ -55,7 +55,7 @@ func TestThePortFollowsItsSettings(t *testing.T) {
 		{"LISTEN_IP=" + other, "to-other"},
 		{"DISABLE_TLS_1_3=1\nCIPHERS=ECDHE-RSA-AES256-GCM-SHA384", "aes256"},
 	} {
-		if err := draft.Save(file, []byte(step[0]), 0o600); err != nil {
+		if err := statefile.WriteUnsynced(file, []byte(step[0]), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		await.Equal(t, "the clients with "+step[0], served, step[1])

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"etcpve/cfs/format/pveproxy"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/statefile"
 )
 
 // servePort opens a port with an RSA key and these settings, and returns its address.
@@ -22,7 +22,7 @@ func servePort(t *testing.T, settings string) string {
 	keys.Close()
 	dir := t.TempDir()
 	file, port := filepath.Join(dir, "pveproxy"), Port{Socket: filepath.Join(dir, "socket"), Protocols: []string{"http/1.1"}, MaxConns: 10}
-	if err := draft.Save(file, []byte(settings), 0o600); err != nil {
+	if err := statefile.WriteUnsynced(file, []byte(settings), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	server, err := ListenWith(file, port.Socket, func() (*tls.Certificate, error) { return &keys.TLS.Certificates[0], nil })

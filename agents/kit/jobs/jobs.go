@@ -10,7 +10,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -23,7 +22,7 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // File has the jobs, relative to the cluster file system.
@@ -115,11 +114,12 @@ type Kind struct {
 
 // Options say where an agent works. All are required.
 type Options struct {
-	Tree, Node string
-	Dir        string // for the notes of jobs
-	Logs       string // of this node's tasks
-	Kinds      map[string]Kind
-	Log        *slog.Logger
+	Tree  pvefs.Tree
+	Node  string
+	Dir   string // for the notes of jobs
+	Logs  string // of this node's tasks
+	Kinds map[string]Kind
+	Log   *slog.Logger
 }
 
 // An Agent begins the jobs of a node.
@@ -322,7 +322,7 @@ func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {
 	kind := a.Kinds[j.Type]
 	if action.Step == Forget {
 		err := forget(a.Dir, j)
-		if e := treefile.Remove(filepath.Join(a.Tree, requestPath(j))); !errors.Is(e, fs.ErrNotExist) {
+		if e := a.Tree.Remove(requestPath(j)); !errors.Is(e, fs.ErrNotExist) {
 			err = errors.Join(err, e)
 		}
 		if kind.Shared {

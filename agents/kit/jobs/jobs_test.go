@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -13,7 +12,7 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/await"
 )
 
@@ -31,7 +30,7 @@ const slowGuest = "200"
 
 func newScene(t *testing.T, file string) *scene {
 	s := &scene{T: t, done: make(chan string, 9), results: make(chan error), at: time.Date(2026, 3, 2, 12, 0, 30, 0, time.Local)}
-	tree, log := t.TempDir(), slog.New(slog.DiscardHandler)
+	tree, log := pvefs.At(t.TempDir()), slog.New(slog.DiscardHandler)
 	tasks, err := task.New(task.Options{Tree: tree, Node: "n1", LogDir: t.TempDir(), Log: log, Handlers: map[string]task.Handler{
 		"vzdump": func(ctx context.Context, r task.Request, _ *task.Log) error {
 			if s.done <- r.ID; r.ID != slowGuest {
@@ -48,7 +47,7 @@ func newScene(t *testing.T, file string) *scene {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.MkdirAll(filepath.Join(tree, task.Dir("n1")), 0o755); err != nil {
+	if err := os.MkdirAll(tree.Path(task.Dir("n1")), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(t.Context())
@@ -75,7 +74,7 @@ func newScene(t *testing.T, file string) *scene {
 
 func (s *scene) put(file string) {
 	s.Helper()
-	if err := draft.Save(filepath.Join(s.Tree, File), []byte(file), 0o640); err != nil {
+	if err := s.Tree.Save(File, []byte(file)); err != nil {
 		s.Fatal(err)
 	}
 }
@@ -88,7 +87,7 @@ func (s *scene) pass(clock string) string {
 		s.Fatal(err)
 	}
 	s.at = at
-	want, err := s.Desired(view.Dir(s.Tree), File)
+	want, err := s.Desired(view.Of(s.Tree), File)
 	if err != nil {
 		s.Fatal(err)
 	}
@@ -178,7 +177,7 @@ func TestWhatCannotBeDoneIsSaidOnce(t *testing.T) {
 	if got := s.pass("13:01"); got != "" {
 		t.Error(got)
 	}
-	want, _ := s.Desired(view.Dir(s.Tree), File)
+	want, _ := s.Desired(view.Of(s.Tree), File)
 	seen, _ := s.Observe(t.Context(), File, want)
 	report := s.Report(File, want, seen, nil)
 	text := ""
@@ -200,7 +199,7 @@ func TestAJobCountsAsFailedUntilARunSucceeds(t *testing.T) {
 	errorsAt := func(clock string) func() string {
 		return func() string {
 			s.pass(clock)
-			want, _ := s.Desired(view.Dir(s.Tree), File)
+			want, _ := s.Desired(view.Of(s.Tree), File)
 			seen, _ := s.Observe(t.Context(), File, want)
 			return strings.Join(s.Report(File, want, seen, nil).Errors, "; ")
 		}
@@ -229,7 +228,7 @@ func TestAJobThatDeletesDoesNotRunWithAMisspeltKey(t *testing.T) {
 	if got := s.pass("13:00"); got != "" {
 		t.Errorf("got the plan %q, want none", got)
 	}
-	want, _ := s.Desired(view.Dir(s.Tree), File)
+	want, _ := s.Desired(view.Of(s.Tree), File)
 	if got := s.Report(File, want, Seen{}, nil).Errors; len(got) != 1 || !strings.Contains(got[0], "line 4: the key 'prune-backup' is unknown") {
 		t.Errorf("got the errors %q, want one that names the key", got)
 	}

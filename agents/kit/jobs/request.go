@@ -8,24 +8,23 @@ import (
 	"time"
 
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // requestPath is the shared note that has the time of a job's extra run, relative to the tree.
 func requestPath(j Job) string { return sharedDir + "/" + j.name() + ".request.json" }
 
 // RequestRun has all nodes run a job once more, also a disabled one. They treat that time like one of its schedule.
-func RequestRun(tree, node string, j Job, now time.Time) error {
+func RequestRun(tree pvefs.Tree, node string, j Job, now time.Time) error {
 	text, err := json.Marshal(shared{Node: node, Time: now.Unix() + 1}) // after a run or a change in this second
 	if err != nil {
 		return err
 	}
-	path := filepath.Join(tree, requestPath(j))
-	if err := treefile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+	path := requestPath(j)
+	if err := tree.MkdirAll(filepath.Dir(path)); err != nil {
 		return err
 	}
-	return draft.Save(path, text, 0o600)
+	return tree.Save(path, text)
 }
 
 // readRequest returns the time of a job's extra run in seconds since 1970, or 0.

@@ -7,8 +7,7 @@ import (
 	"path/filepath"
 
 	"etcpve/cfs/format/upid"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // sharedDir has notes of the jobs that one node does for all, relative to the tree. They
@@ -22,7 +21,7 @@ type shared struct {
 	UPID string `json:"upid,omitempty"`
 }
 
-func sharedPath(tree string, j Job) string { return filepath.Join(tree, sharedDir, j.name()+".json") }
+func sharedPath(j Job) string { return filepath.Join(sharedDir, j.name()+".json") }
 
 // share tells all nodes what this one has done.
 func (a *Agent) share(j Job, task string) error {
@@ -30,24 +29,24 @@ func (a *Agent) share(j Job, task string) error {
 	if err != nil {
 		return err
 	}
-	path := sharedPath(a.Tree, j)
-	if err := treefile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+	path := sharedPath(j)
+	if err := a.Tree.MkdirAll(filepath.Dir(path)); err != nil {
 		return err
 	}
-	return draft.Save(path, text, 0o600)
+	return a.Tree.Save(path, text)
 }
 
 // unshare removes the note of a job that is no more.
 func (a *Agent) unshare(j Job) error {
-	if err := treefile.Remove(sharedPath(a.Tree, j)); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := a.Tree.Remove(sharedPath(j)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
 	return nil
 }
 
 // LastRun returns when some node did a job for all, in seconds since 1970; 0 is never.
-func LastRun(tree, kind, id string) int64 {
-	text, err := treefile.ReadFile(sharedPath(tree, Job{Type: kind, ID: id}))
+func LastRun(tree pvefs.Tree, kind, id string) int64 {
+	text, err := tree.ReadFile(sharedPath(Job{Type: kind, ID: id}))
 	var n shared
 	if err != nil || json.Unmarshal(text, &n) != nil {
 		return 0

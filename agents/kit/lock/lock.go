@@ -16,7 +16,7 @@ import (
 
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Times of the protocol.
@@ -37,28 +37,28 @@ func File(path string) string {
 
 // With runs f under the lock called name of the tree. The context of f ends in
 // time for the lock to be still its own.
-func With(ctx context.Context, tree, name string, f func(context.Context) error) error {
-	path := filepath.Join(tree, layout.LockDir, name)
+func With(ctx context.Context, tree pvefs.Tree, name string, f func(context.Context) error) error {
+	path := filepath.Join(layout.LockDir, name)
 	acquiring, cancel := context.WithTimeout(ctx, acquireTimeout)
 	defer cancel()
-	if err := acquire(acquiring, path); err != nil {
+	if err := acquire(acquiring, tree, path); err != nil {
 		return fmt.Errorf("lock '%s': %w", name, err)
 	}
 	held, cancel := context.WithTimeout(ctx, holdLimit)
 	defer cancel()
-	return errors.Join(f(held), release(path))
+	return errors.Join(f(held), release(tree, path))
 }
 
 // Hold takes the lock called name, for which it waits as long as ctx lasts, and renews it until it is
 // given up. Lost is called, in time for the lock to be still its own, if that has failed for too long.
-func Hold(ctx context.Context, tree, name string, lost func(error)) (giveUp func() error, err error) {
-	path := filepath.Join(tree, layout.LockDir, name)
-	if err := acquire(ctx, path); err != nil {
+func Hold(ctx context.Context, tree pvefs.Tree, name string, lost func(error)) (giveUp func() error, err error) {
+	path := filepath.Join(layout.LockDir, name)
+	if err := acquire(ctx, tree, path); err != nil {
 		return nil, fmt.Errorf("lock '%s': %w", name, err)
 	}
 	stop, ended := make(chan struct{}), make(chan error, 1)
 	go func() {
-		err := renew(path, stop)
+		err := renew(tree.Path(path), stop)
 		if err != nil {
 			err = fmt.Errorf("lock '%s' is lost: %w", name, err)
 			lost(err)
@@ -70,7 +70,7 @@ func Hold(ctx context.Context, tree, name string, lost func(error)) (giveUp func
 		if err := <-ended; err != nil {
 			return err // it expires, and may be another's by now
 		}
-		return release(path)
+		return release(tree, path)
 	}, nil
 }
 
@@ -91,27 +91,27 @@ func renew(path string, stop <-chan struct{}) error {
 	}
 }
 
-func release(path string) error {
-	if err := treefile.Remove(path); err != nil && !os.IsNotExist(err) {
+func release(tree pvefs.Tree, path string) error {
+	if err := tree.Remove(path); err != nil && !os.IsNotExist(err) {
 		return fmt.Errorf("lock '%s': release: %w", filepath.Base(path), err)
 	}
 	return nil
 }
 
 // acquire creates the directory of a lock.
-func acquire(ctx context.Context, path string) error {
+func acquire(ctx context.Context, tree pvefs.Tree, path string) error {
 	for {
 		// A new tree may have no place for locks yet.
-		err := treefile.MkdirAll(filepath.Dir(path), 0o700)
+		err := tree.MkdirAll(filepath.Dir(path))
 		if err == nil {
-			err = treefile.Mkdir(path, 0o700)
+			err = tree.Mkdir(path)
 		}
 		if err == nil || !os.IsExist(err) {
 			return err
 		}
 		// The time 0 asks for the release of a lock that has expired. While it has
 		// not, the file system leaves it as it is, and the error says nothing new.
-		_ = os.Chtimes(path, time.Unix(0, 0), time.Unix(0, 0))
+		_ = os.Chtimes(tree.Path(path), time.Unix(0, 0), time.Unix(0, 0))
 		if wait.Sleep(ctx, retry) != nil {
 			return ErrTimeout
 		}

@@ -4,12 +4,13 @@ import (
 	"context"
 	"errors"
 	"os"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestFileNames(t *testing.T) {
@@ -23,7 +24,7 @@ func TestFileNames(t *testing.T) {
 }
 
 func TestOneHolderAtATime(t *testing.T) {
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	var all sync.WaitGroup
 	var holders atomic.Int32
 	for range 4 {
@@ -42,14 +43,14 @@ func TestOneHolderAtATime(t *testing.T) {
 		})
 	}
 	all.Wait()
-	if _, err := os.Stat(filepath.Join(tree, "priv/lock/domain-ha")); !os.IsNotExist(err) {
+	if _, err := os.Stat(tree.Path("priv/lock/domain-ha")); !os.IsNotExist(err) {
 		t.Errorf("not released: %v", err)
 	}
 }
 
 func TestHeldLockTimesOut(t *testing.T) {
-	tree := t.TempDir()
-	if err := os.MkdirAll(filepath.Join(tree, "priv/lock/x"), 0o700); err != nil {
+	tree := pvefs.At(t.TempDir())
+	if err := os.MkdirAll(tree.Path("priv/lock/x"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
@@ -58,13 +59,13 @@ func TestHeldLockTimesOut(t *testing.T) {
 	if !errors.Is(err, ErrTimeout) || err.Error() != "lock 'x': got lock request timeout" {
 		t.Errorf("%v", err)
 	}
-	if _, err := os.Stat(filepath.Join(tree, "priv/lock/x")); err != nil {
+	if _, err := os.Stat(tree.Path("priv/lock/x")); err != nil {
 		t.Errorf("the other's lock: %v", err)
 	}
 }
 
 func TestFailureReleasesTheLock(t *testing.T) {
-	tree, no := t.TempDir(), errors.New("no")
+	tree, no := pvefs.At(t.TempDir()), errors.New("no")
 	for range 2 {
 		err := With(t.Context(), tree, "x", func(ctx context.Context) error {
 			if deadline, ok := ctx.Deadline(); !ok || time.Until(deadline) > holdLimit {
@@ -80,8 +81,8 @@ func TestFailureReleasesTheLock(t *testing.T) {
 
 func TestAHeldLockIsRenewedUntilThatFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tree := t.TempDir()
-		path := filepath.Join(tree, "priv/lock/storage-san")
+		tree := pvefs.At(t.TempDir())
+		path := tree.Path("priv/lock/storage-san")
 		work, lose := context.WithCancelCause(t.Context())
 		giveUp, err := Hold(work, tree, "storage-san", lose)
 		if err != nil {

@@ -5,6 +5,7 @@ import (
 
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // notePrefix starts the line of a backup's configuration that has the layout. Proxmox VE and older
@@ -32,7 +33,7 @@ func OfBackup(config string, isOurs bool) string {
 }
 
 // Export puts the layout into the settings of a VM that are sent to another cluster.
-func Export(tree string, c *guest.Config) error {
+func Export(tree pvefs.Tree, c *guest.Config) error {
 	if c.Kind != layout.QEMU {
 		return nil
 	}

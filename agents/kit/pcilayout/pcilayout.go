@@ -19,6 +19,7 @@ import (
 	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // The setting pci-layout and its values.
@@ -29,7 +30,7 @@ const (
 )
 
 // Of returns the layout of a VM whose pci-layout has the value setting, which may be "".
-func Of(tree string, vmid uint32, setting string) (string, error) {
+func Of(tree pvefs.Tree, vmid uint32, setting string) (string, error) {
 	if setting != "" {
 		return setting, nil
 	}
@@ -37,7 +38,7 @@ func Of(tree string, vmid uint32, setting string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return ofRecord(view.Dir(tree), vmid, r)
+	return ofRecord(view.Of(tree), vmid, r)
 }
 
 func ofRecord(v *view.View, vmid uint32, r inventory.Record) (string, error) {
@@ -63,12 +64,12 @@ func ofRecord(v *view.View, vmid uint32, r inventory.Record) (string, error) {
 }
 
 // Assign gives a new guest the layout that it has without the setting.
-func Assign(ctx context.Context, tree string, vmid uint32, name string) error {
+func Assign(ctx context.Context, tree pvefs.Tree, vmid uint32, name string) error {
 	return inventory.Update(ctx, tree, vmid, func(r *inventory.Record) { r.PCILayout = name })
 }
 
 // Inherit gives the copy of a guest the original's layout. The setting is copied like any other.
-func Inherit(ctx context.Context, tree string, original, copied uint32) error {
+func Inherit(ctx context.Context, tree pvefs.Tree, original, copied uint32) error {
 	name, err := Of(tree, original, "")
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 const (
@@ -46,12 +47,14 @@ func TestLayoutOfAVM(t *testing.T) {
 		{name: "of 9.3 beside an older node", config: uid, members: mixed, want: "proxmox"},
 		{name: "a clone with a uid", config: uid, record: `{"format":2,"serial":1,"identity":{"guest":"NEW"},"pci-layout":"legacy"}`, want: "legacy"},
 	} {
-		for way, identify := range map[string]func(tree string) error{
-			"nobody":   func(string) error { return nil },
-			"an agent": func(tree string) error { return inventory.Update(t.Context(), tree, 100, func(*inventory.Record) {}) },
-			"pmxcfs":   func(tree string) error { _, err := trash.Dir(t.Context(), tree).Identify(100, "NEW"); return err },
+		for way, identify := range map[string]func(tree pvefs.Tree) error{
+			"nobody": func(pvefs.Tree) error { return nil },
+			"an agent": func(tree pvefs.Tree) error {
+				return inventory.Update(t.Context(), tree, 100, func(*inventory.Record) {})
+			},
+			"pmxcfs": func(tree pvefs.Tree) error { _, err := trash.Dir(t.Context(), tree).Identify(100, "NEW"); return err },
 		} {
-			tree := treeWith(t, c.config, c.record, c.members)
+			tree := pvefs.At(treeWith(t, c.config, c.record, c.members))
 			if err := identify(tree); err != nil {
 				t.Fatal(err)
 			}
@@ -65,10 +68,10 @@ func TestLayoutOfAVM(t *testing.T) {
 			}
 		}
 	}
-	if got, err := pcilayout.Of(treeWith(t, "", oldRecord, ""), 100, "proxmox"); got != "proxmox" || err != nil {
+	if got, err := pcilayout.Of(pvefs.At(treeWith(t, "", oldRecord, "")), 100, "proxmox"); got != "proxmox" || err != nil {
 		t.Errorf("the setting gives %q, %v; want proxmox", got, err)
 	}
-	if got, err := pcilayout.Of(treeWith(t, "", "", "{"), 100, ""); err == nil {
+	if got, err := pcilayout.Of(pvefs.At(treeWith(t, "", "", "{")), 100, ""); err == nil {
 		t.Errorf("a new VM gets %q although the members are unknown, want an error", got)
 	}
 }

@@ -8,24 +8,23 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"path/filepath"
 	"time"
 
 	"golang.org/x/net/http/httpproxy"
 
 	"etcpve/agents/kit/systemca"
 	"etcpve/cfs/format/datacenter"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // patience is how long a server may take for each step until its answer begins.
 const patience = 30 * time.Second
 
 // Client returns a client for a few requests.
-func Client(tree string) *http.Client { return &http.Client{Transport: Transport(tree)} }
+func Client(tree pvefs.Tree) *http.Client { return &http.Client{Transport: Transport(tree)} }
 
 // Transport is what such a client stands on, for who has wishes besides.
-func Transport(tree string) *http.Transport {
+func Transport(tree pvefs.Tree) *http.Transport {
 	return &http.Transport{
 		Proxy:       func(r *http.Request) (*url.URL, error) { return choose(tree, r.URL) },
 		DialContext: (&net.Dialer{Timeout: patience}).DialContext, TLSHandshakeTimeout: patience, ResponseHeaderTimeout: patience,
@@ -36,7 +35,7 @@ func Transport(tree string) *http.Transport {
 
 // choose returns the proxy for a server, nil for none. Where datacenter.cfg has none, that
 // of the environment counts; no_proxy counts always, and this machine needs none.
-func choose(tree string, server *url.URL) (*url.URL, error) {
+func choose(tree pvefs.Tree, server *url.URL) (*url.URL, error) {
 	set, err := setting(tree)
 	if err != nil {
 		return nil, err
@@ -49,7 +48,7 @@ func choose(tree string, server *url.URL) (*url.URL, error) {
 }
 
 // Environment tells a program that fetches things, such as apt-get, of the proxy.
-func Environment(tree string) ([]string, error) {
+func Environment(tree pvefs.Tree) ([]string, error) {
 	set, err := setting(tree)
 	if err != nil || set == "" {
 		return nil, err
@@ -58,8 +57,8 @@ func Environment(tree string) ([]string, error) {
 }
 
 // setting is what datacenter.cfg says.
-func setting(tree string) (string, error) {
-	text, err := treefile.ReadFile(filepath.Join(tree, datacenter.File))
+func setting(tree pvefs.Tree) (string, error) {
+	text, err := tree.ReadFile(datacenter.File)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
 	}

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestTheProxyOfTheClusterIsUsed(t *testing.T) {
@@ -17,7 +19,7 @@ func TestTheProxyOfTheClusterIsUsed(t *testing.T) {
 		t.Setenv(name, "")
 	}
 	t.Setenv("no_proxy", "near.invalid")
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	for _, c := range []struct{ file, server, want string }{
 		{"", "http://far.invalid/x", "<nil>"},
 		{"http_proxy: http://10.0.0.1:3128\r\n", "http://far.invalid/x", "http://10.0.0.1:3128"},
@@ -50,7 +52,7 @@ func TestClientsGoThroughIt(t *testing.T) {
 		_, _ = io.WriteString(w, r.URL.String()) // the test sees what is missing
 	}))
 	defer at.Close()
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	write(t, tree, "http_proxy: "+at.URL+"\n")
 	t.Setenv("no_proxy", "")
 	const far = "http://far.invalid/file"
@@ -70,9 +72,9 @@ func TestClientsGoThroughIt(t *testing.T) {
 	}
 }
 
-func write(t *testing.T, tree, text string) {
+func write(t *testing.T, tree pvefs.Tree, text string) {
 	t.Helper()
-	if err := os.WriteFile(filepath.Join(tree, "datacenter.cfg"), []byte(text), 0o600); err != nil {
+	if err := os.WriteFile(tree.Path("datacenter.cfg"), []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -86,7 +88,7 @@ func TestAChangeOfTheSystemsAuthoritiesNeedsNoRestart(t *testing.T) {
 		if err := os.WriteFile(store, authority, 0o644); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := Client(t.TempDir()).Head(server.URL); (err == nil) != (authority != nil) {
+		if _, err := Client(pvefs.At(t.TempDir())).Head(server.URL); (err == nil) != (authority != nil) {
 			t.Errorf("step %d, with %d bytes in the store: got %v", i, len(authority), err)
 		}
 	}

@@ -6,11 +6,10 @@ package reading
 
 import (
 	"bytes"
-	"os"
 	"sync"
 	"syscall"
 
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Files are files of one form, and what each comes to. They can be read by several at
@@ -19,9 +18,11 @@ type Files[T any] struct {
 	Parse func(path string, content []byte) T
 
 	mu    sync.Mutex // guards what follows
-	known map[string]known[T]
+	known map[fileKey]known[T]
 	round uint
 }
+
+type fileKey struct{ dir, name string }
 
 // A known file is what was read of it.
 type known[T any] struct {
@@ -37,8 +38,8 @@ type stamp struct {
 	changed  syscall.Timespec
 }
 
-func stampOf(path string) (stamp, error) {
-	info, err := treefile.Stat(path)
+func stampOf(tree pvefs.Tree, path string) (stamp, error) {
+	info, err := tree.Stat(path)
 	if err != nil {
 		return stamp{}, err
 	}
@@ -47,21 +48,22 @@ func stampOf(path string) (stamp, error) {
 }
 
 // Read returns what a file comes to. The value is shared: nobody may change it.
-func (f *Files[T]) Read(path string) (value T, err error) {
-	now, err := stampOf(path) // before the content, so that a change in between is seen the next time
+func (f *Files[T]) Read(tree pvefs.Tree, path string) (value T, err error) {
+	now, err := stampOf(tree, path) // before the content, so that a change in between is seen the next time
 	if err != nil {
 		return value, err
 	}
+	key := fileKey{tree.Dir(), path}
 	f.mu.Lock()
-	k, ok := f.known[path]
+	k, ok := f.known[key]
 	if ok && k.stamp == now {
 		k.round = f.round
-		f.known[path] = k
+		f.known[key] = k
 		f.mu.Unlock()
 		return k.value, nil
 	}
 	f.mu.Unlock()
-	content, err := treefile.ReadFile(path)
+	content, err := tree.ReadFile(path)
 	if err != nil {
 		return value, err
 	}
@@ -69,9 +71,9 @@ func (f *Files[T]) Read(path string) (value T, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.known == nil {
-		f.known = map[string]known[T]{}
+		f.known = map[fileKey]known[T]{}
 	}
-	f.known[path] = known[T]{now, value, f.round}
+	f.known[key] = known[T]{now, value, f.round}
 	return value, nil
 }
 
@@ -97,8 +99,8 @@ type Virtual[T any] struct {
 }
 
 // Read returns what the file comes to. The value is shared: nobody may change it.
-func (v *Virtual[T]) Read(path string, parse func([]byte) (T, error)) (value T, err error) {
-	f, err := os.Open(path)
+func (v *Virtual[T]) Read(tree pvefs.Tree, path string, parse func([]byte) (T, error)) (value T, err error) {
+	f, err := tree.Open(path)
 	if err != nil {
 		return value, err
 	}

@@ -2,27 +2,28 @@ package reading
 
 import (
 	"os"
-	"path/filepath"
 	"testing"
+
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestFilesAreReadWhenTheyHaveChanged(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "100.conf")
+	tree := pvefs.At(t.TempDir())
 	parsed := 0
 	f := Files[string]{Parse: func(_ string, content []byte) string { parsed++; return string(content) }}
 	read := func(want string, times int) {
 		t.Helper()
-		if got, err := f.Read(path); got != want || err != nil || parsed != times {
+		if got, err := f.Read(tree, "100.conf"); got != want || err != nil || parsed != times {
 			t.Errorf("%q, %v, parsed %d times; want %q and %d", got, err, parsed, want, times)
 		}
 	}
 	write := func(text string) {
 		t.Helper()
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		if err := os.WriteFile(tree.Path("100.conf"), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := f.Read(path); !os.IsNotExist(err) {
+	if _, err := f.Read(tree, "100.conf"); !os.IsNotExist(err) {
 		t.Errorf("a file that is not there: %v", err)
 	}
 	write("one")

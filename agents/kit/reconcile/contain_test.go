@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // fragile is a lamp that panics in the method that a file names.
@@ -53,9 +54,9 @@ func (a fragile) Report(key, desired, observed string, err error) Report {
 	return a.lamp.Report(key, desired, observed, err)
 }
 
-func save(t *testing.T, tree, path, text string) {
+func save(t *testing.T, tree pvefs.Tree, path, text string) {
 	write(t, tree, path+".tmp.1", text)
-	if err := os.Rename(filepath.Join(tree, path+".tmp.1"), filepath.Join(tree, path)); err != nil {
+	if err := os.Rename(tree.Path(path+".tmp.1"), tree.Path(path)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -63,7 +64,7 @@ func save(t *testing.T, tree, path, text string) {
 func TestAPanicFailsOneKey(t *testing.T) {
 	for _, method := range []string{"Desired", "Observe", "Track", "Plan", "Apply", "Report"} {
 		t.Run(method, func(t *testing.T) {
-			tree := newMount(t)
+			tree := pvefs.At(newMount(t))
 			a, o := newLamp(tree)
 			log, err := os.Create(filepath.Join(t.TempDir(), "log"))
 			if err != nil {
@@ -149,7 +150,7 @@ func (a hanging) Apply(ctx context.Context, key string, action light) error {
 }
 
 func TestAnOverdueKeySaysSo(t *testing.T) {
-	tree := newMount(t)
+	tree := pvefs.At(newMount(t))
 	lamp, o := newLamp(tree)
 	w, err := newWatcher(tree, o.Watches, newInputs(), nil, o.Log) // outside of virtual time
 	if err != nil {

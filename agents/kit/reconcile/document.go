@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Document is what agents say of a file, as it is read again.
@@ -19,8 +19,8 @@ type Document struct {
 }
 
 // Read returns what is said of the file at path; it is empty where there is nothing.
-func Read(tree, path string) Document {
-	text, err := treefile.ReadFile(filepath.Join(tree, statusDir, path))
+func Read(tree pvefs.Tree, path string) Document {
+	text, err := tree.ReadFile(filepath.Join(statusDir, path))
 	if err != nil {
 		return Document{}
 	}

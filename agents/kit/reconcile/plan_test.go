@@ -4,10 +4,11 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestFilesThatDesiredReadsAreWatched(t *testing.T) {
@@ -17,7 +18,7 @@ func TestFilesThatDesiredReadsAreWatched(t *testing.T) {
 
 func testWatchedInputs(t *testing.T, cached bool) {
 	t.Parallel()
-	tree := newTree(t, "lamps", "shades")
+	tree := pvefs.At(newTree(t, "lamps", "shades"))
 	write(t, tree, "shades/a", "red")
 	write(t, tree, "lamps/1", "@shades/a")
 	write(t, tree, "lamps/2", "@later/b")
@@ -33,19 +34,19 @@ func testWatchedInputs(t *testing.T, cached bool) {
 	if got := sortedKeys(loop.inputs.affected("shades/a")); !slices.Equal(got, []string{"1"}) {
 		t.Errorf("shades/a affects %v, want 1", got)
 	}
-	if err := os.Mkdir(filepath.Join(tree, "later"), 0o755); err != nil {
+	if err := os.Mkdir(tree.Path("later"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	write(t, tree, "later/b", "blue")
 	eventually(t, "an input in a new directory", func() bool { return a.is("2") == "blue" })
-	if err := os.Remove(filepath.Join(tree, "lamps/1")); err != nil {
+	if err := os.Remove(tree.Path("lamps/1")); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the inputs of a removed key are forgotten", func() bool { return len(loop.inputs.affected("shades/a")) == 0 })
 }
 
 func TestPlanFiles(t *testing.T) {
-	tree := newTree(t, "lamps")
+	tree := pvefs.At(newTree(t, "lamps"))
 	for path, text := range map[string]string{"lamps/100": "@shade", "lamps/99": "on", "lamps/7": "on", "shade": "red"} {
 		write(t, tree, path, text)
 	}
@@ -101,7 +102,7 @@ func (a chandelier) Report(key, desired, observed string, err error) Report {
 }
 
 func TestTheStatusOfAFurtherFileGoesWithIt(t *testing.T) {
-	tree := newMount(t)
+	tree := pvefs.At(newMount(t))
 	a, o := newLamp(tree)
 	write(t, tree, "lamps/1", "a b")
 	start(t, chandelier{a}, o)

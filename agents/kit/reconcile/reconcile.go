@@ -18,7 +18,7 @@ import (
 
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Watch names a directory whose entries are keys, such as the guests of a node. Other
@@ -39,8 +39,8 @@ type Watch struct {
 
 // Options say where and how a loop runs. Name, Tree, Node and Log are required.
 type Options struct {
-	Name    string  // of the agent, for the log
-	Tree    string  // where the cluster file system is mounted, or any directory laid out like it
+	Name    string // of the agent, for the log
+	Tree    pvefs.Tree
 	Node    string  // the local node
 	Watches []Watch // the directories whose entries are keys
 
@@ -109,9 +109,9 @@ func NewLoop[D, O any, A Action](agent Agent[D, O, A], o Options) *Loop {
 	log := o.Log.With("agent", o.Name)
 	l := &Loop{Options: o, inputs: newInputs()}
 	l.status = &published{Publisher: Publisher{Tree: o.Tree, Node: o.Node}, log: log, others: map[string]others{}, last: map[string]lastReport{}}
-	r := &runner[D, O, A]{agent: agent, planned: view.Dir(o.Tree), tree: tree{root: o.Tree, node: o.Node}, status: l.status, log: log, rounds: orDefault(o.MaxRounds, maxRounds), early: o.ReportEarly}
+	r := &runner[D, O, A]{agent: agent, planned: view.Of(o.Tree), tree: tree{root: o.Tree, node: o.Node}, status: l.status, log: log, rounds: orDefault(o.MaxRounds, maxRounds), early: o.ReportEarly}
 	if l.runner, r.watched = r, r.planned; o.CacheFiles {
-		l.cache = &fileCache{FS: treefile.DirFS(o.Tree), files: map[string]cachedFile{}}
+		l.cache = &fileCache{FS: o.Tree, files: map[string]cachedFile{}}
 		r.watched, r.planned = view.New(l.cache), view.New(cachePeeker{l.cache})
 	}
 	return l
@@ -127,7 +127,7 @@ func OneKey(key string) func(context.Context) ([]string, error) {
 func (l *Loop) Run(ctx context.Context) error {
 	w, err := newWatcher(l.Tree, l.Watches, l.inputs, l.cache, l.Log)
 	if err != nil {
-		return fmt.Errorf("%s: watch %s: %w", l.Name, l.Tree, err)
+		return fmt.Errorf("%s: watch %s: %w", l.Name, l.Tree.Dir(), err)
 	}
 	l.queue = newQueue(l.Options, func(ctx context.Context, key string) (time.Duration, error) { return l.runner.run(ctx, key, w) })
 	ctx, cancel := context.WithCancel(ctx)
@@ -223,7 +223,7 @@ func (l *Loop) namedKeys() (keys []string, err error) {
 		if w.Unlisted {
 			continue
 		}
-		entries, e := treefile.ReadDir(filepath.Join(l.Tree, w.Dir))
+		entries, e := l.Tree.ReadDir(w.Dir)
 		if e != nil && !os.IsNotExist(e) {
 			err = e
 		}

@@ -18,6 +18,7 @@ import (
 
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/await"
 	"etcpve/fixtures/mounted"
 )
@@ -116,7 +117,7 @@ func newMount(t *testing.T) string {
 	return tree
 }
 
-func newLamp(tree string) (*lamp, Options) {
+func newLamp(tree pvefs.Tree) (*lamp, Options) {
 	a := &lamp{lit: map[string]string{}, fail: map[string]error{}, runs: map[string]int{}}
 	return a, Options{
 		Name: "lamp", Tree: tree, Node: "n1", Log: slog.New(slog.DiscardHandler),
@@ -127,9 +128,9 @@ func newLamp(tree string) (*lamp, Options) {
 	}
 }
 
-func write(t *testing.T, tree, path, text string) {
+func write(t *testing.T, tree pvefs.Tree, path, text string) {
 	t.Helper()
-	if err := os.WriteFile(filepath.Join(tree, path), []byte(text), 0o644); err != nil {
+	if err := os.WriteFile(tree.Path(path), []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -161,7 +162,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 }
 
 func TestFilesAreFollowed(t *testing.T) {
-	tree := newTree(t, "lamps")
+	tree := pvefs.At(newTree(t, "lamps"))
 	write(t, tree, "lamps/1", "old")
 	a, o := newLamp(tree)
 	start(t, a, o)
@@ -169,44 +170,44 @@ func TestFilesAreFollowed(t *testing.T) {
 	write(t, tree, "lamps/2", "new")
 	eventually(t, "a new file", func() bool { return a.is("2") == "new" })
 	write(t, tree, "lamps/2.tmp.1", "newer")
-	if err := os.Rename(filepath.Join(tree, "lamps/2.tmp.1"), filepath.Join(tree, "lamps/2")); err != nil {
+	if err := os.Rename(tree.Path("lamps/2.tmp.1"), tree.Path("lamps/2")); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "a renamed file", func() bool { return a.is("2") == "newer" })
-	if err := os.Remove(filepath.Join(tree, "lamps/2")); err != nil {
+	if err := os.Remove(tree.Path("lamps/2")); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "a removed file", func() bool { return a.is("2") == "" })
 }
 
 func TestDirectoriesComeAndGo(t *testing.T) {
-	tree := newTree(t)
+	tree := pvefs.At(newTree(t))
 	a, o := newLamp(tree)
 	start(t, a, o)
 	for _, text := range []string{"first", "second"} {
-		if err := os.Mkdir(filepath.Join(tree, "lamps"), 0o755); err != nil {
+		if err := os.Mkdir(tree.Path("lamps"), 0o755); err != nil {
 			t.Fatal(err)
 		}
 		write(t, tree, "lamps/1", text)
 		eventually(t, text, func() bool { return a.is("1") == text })
 		write(t, tree, "lamps/1", text+" again")
 		eventually(t, text+" again", func() bool { return a.is("1") == text+" again" })
-		if err := os.RemoveAll(filepath.Join(tree, "lamps")); err != nil {
+		if err := os.RemoveAll(tree.Path("lamps")); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
 func TestNothingIsConcludedFromAnAbsentTree(t *testing.T) {
-	tree := newTree(t, "lamps")
+	tree := pvefs.At(newTree(t, "lamps"))
 	write(t, tree, "lamps/1", "on")
 	a, o := newLamp(tree)
 	a.lit["1"] = "on"
 	o.Keys = func(context.Context) ([]string, error) { return []string{"1"}, nil }
-	if err := os.Rename(filepath.Join(tree, "nodes"), filepath.Join(tree, "unmounted")); err != nil {
+	if err := os.Rename(tree.Path("nodes"), tree.Path("unmounted")); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Remove(filepath.Join(tree, "lamps/1")); err != nil {
+	if err := os.Remove(tree.Path("lamps/1")); err != nil {
 		t.Fatal(err)
 	}
 	start(t, a, o)
@@ -217,7 +218,7 @@ func TestNothingIsConcludedFromAnAbsentTree(t *testing.T) {
 }
 
 func TestOneFailureDoesNotHideTheRest(t *testing.T) {
-	tree := newMount(t)
+	tree := pvefs.At(newMount(t))
 	for key, text := range map[string]string{"1": "bad", "2": "good", "3": "broken", "4": "dim", "5": "worse"} {
 		write(t, tree, "lamps/"+key, text)
 	}
@@ -235,7 +236,7 @@ func TestOneFailureDoesNotHideTheRest(t *testing.T) {
 	} {
 		var got string
 		eventually(t, key+": "+want, func() bool {
-			text, _ := os.ReadFile(filepath.Join(tree, ".status/lamps", key))
+			text, _ := os.ReadFile(tree.Path(".status/lamps", key))
 			var kept []string
 			for line := range strings.Lines(string(text)) {
 				if name, _, _ := strings.Cut(line, ":"); !slices.Contains([]string{"digest", "version", "node", "time", "process"}, name) {
@@ -249,7 +250,7 @@ func TestOneFailureDoesNotHideTheRest(t *testing.T) {
 }
 
 func TestOwnChangesDoNotEndABackOff(t *testing.T) {
-	tree := newTree(t, "nodes/n1", "lamps", ".holders")
+	tree := pvefs.At(newTree(t, "nodes/n1", "lamps", ".holders"))
 	_, o := newLamp(tree)
 	watches := append(o.Watches, Watch{Dir: ".holders", Key: o.Watches[0].Key, Unlisted: true, KeepsBackoff: true})
 	w, err := newWatcher(tree, watches, newInputs(), nil, o.Log)
@@ -276,7 +277,7 @@ func TestOwnChangesDoNotEndABackOff(t *testing.T) {
 }
 
 func TestPlanThatNeverEmptiesIsAnError(t *testing.T) {
-	a, o := newLamp(newMount(t))
+	a, o := newLamp(pvefs.At(newMount(t)))
 	write(t, o.Tree, "lamps/1", "x!")
 	start(t, a, o)
 	eventually(t, "the error", func() bool {
@@ -305,14 +306,14 @@ func (a stepwiseLamp) Apply(ctx context.Context, key string, action light) error
 }
 
 func TestPlanThatKeepsAdvancingIsPending(t *testing.T) {
-	l, o := newLamp(newMount(t))
+	l, o := newLamp(pvefs.At(newMount(t)))
 	write(t, o.Tree, "lamps/1", "abcdefghijklmnop")
 	a := stepwiseLamp{l, make(chan struct{})}
 	release := sync.OnceFunc(func() { close(a.release) })
 	defer release()
 	start(t, a, o)
 	status := func() string {
-		text, _ := os.ReadFile(filepath.Join(o.Tree, ".status/lamps/1")) // it is missing at first
+		text, _ := os.ReadFile(o.Tree.Path(".status/lamps/1")) // it is missing at first
 		return string(text)
 	}
 	await.Contains(t, "the status after five rounds", status, "state: pending\n", "pending: agent: next: light abcdef\n")
@@ -335,7 +336,7 @@ func (a slowLamp) Apply(ctx context.Context, key string, action light) error {
 }
 
 func TestAnEarlyReportIsVisibleDuringALongAction(t *testing.T) {
-	tree := newMount(t)
+	tree := pvefs.At(newMount(t))
 	write(t, tree, "lamps/100", "on")
 	l, o := newLamp(tree)
 	l.lit["100"], o.ReportEarly = "dim", true
@@ -343,15 +344,15 @@ func TestAnEarlyReportIsVisibleDuringALongAction(t *testing.T) {
 	start(t, a, o)
 	defer close(a.release)
 	<-a.began
-	if text, err := os.ReadFile(filepath.Join(tree, ".status/lamps/100")); !strings.HasPrefix(string(text), "state: pending\n") {
+	if text, err := os.ReadFile(tree.Path(".status/lamps/100")); !strings.HasPrefix(string(text), "state: pending\n") {
 		t.Errorf("the status during the action is %q, %v; want pending", text, err)
 	}
 }
 
 func TestStatusIsWrittenOnlyWhenItChanges(t *testing.T) {
-	tree := newMount(t)
+	tree := pvefs.At(newMount(t))
 	p := Publisher{Tree: tree, Node: "n1"}
-	path := filepath.Join(tree, ".status/nodes/n1/qemu-server/100.conf")
+	path := tree.Path(".status/nodes/n1/qemu-server/100.conf")
 	r := Report{Path: "nodes/n1/qemu-server/100.conf", Content: []byte("cores: 2\n"), Lines: []Line{{"guest", "running"}}}
 	if err := p.Publish(r, nil); err != nil {
 		t.Fatal(err)
@@ -528,7 +529,7 @@ func TestAgainIsKept(t *testing.T) {
 }
 
 func TestWhatIsPublishedCanBeReadAgain(t *testing.T) {
-	tree := newMount(t)
+	tree := pvefs.At(newMount(t))
 	if d := Read(tree, "sdn/b.conf"); !reflect.DeepEqual(d, Document{}) {
 		t.Errorf("of a file of which nothing is said: %+v", d)
 	}

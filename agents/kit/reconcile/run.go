@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // maxRounds is how often a run plans anew before it gives up: what one round
@@ -196,11 +196,14 @@ func texts[A fmt.Stringer](plan []A) (out []string) {
 
 // A tree knows how to tell a mounted cluster file system, or a directory laid
 // out like one, from the empty directory it is mounted on.
-type tree struct{ root, node string }
+type tree struct {
+	root pvefs.Tree
+	node string
+}
 
 func (t tree) present() error {
-	if _, err := os.Stat(filepath.Join(t.root, "nodes", t.node)); err != nil {
-		return fmt.Errorf("%s: no cluster file system with node %s is mounted here: %w", t.root, t.node, err)
+	if _, err := t.root.Stat(filepath.Join("nodes", t.node)); err != nil {
+		return fmt.Errorf("%s: no cluster file system with node %s is mounted here: %w", t.root.Dir(), t.node, err)
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/report"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // statusDir holds, at the path of a file, what the agents say of it.
@@ -37,7 +37,10 @@ const (
 )
 
 // A Publisher writes status documents. It writes nothing while the tree is not mounted.
-type Publisher struct{ Tree, Node string }
+type Publisher struct {
+	Tree pvefs.Tree
+	Node string
+}
 
 // Publish says what came of a run, unless that is said already. A failure is
 // said each time, with its time: whoever asked for another try can tell that it
@@ -46,10 +49,9 @@ func (p Publisher) Publish(r Report, err error) error {
 	if r.Path == "" || !p.hasStatusDir() {
 		return nil
 	}
-	dir := filepath.Join(p.Tree, statusDir)
-	path := filepath.Join(dir, r.Path)
+	path := filepath.Join(statusDir, r.Path)
 	if r.Content == nil {
-		if e := treefile.Remove(path); e != nil && !os.IsNotExist(e) {
+		if e := p.Tree.Remove(path); e != nil && !os.IsNotExist(e) {
 			return e
 		}
 		return nil
@@ -57,9 +59,9 @@ func (p Publisher) Publish(r Report, err error) error {
 	text := p.document(r, err, time.Now())
 	own := path
 	if r.PerNode { // reading path would give the merge of all nodes
-		own = filepath.Join(dir, "nodes", p.Node, r.Path)
+		own = filepath.Join(statusDir, "nodes", p.Node, r.Path)
 	}
-	old, e := treefile.ReadFile(own)
+	old, e := p.Tree.ReadFile(own)
 	if e == nil && err == nil && lasting(string(old)) == lasting(text) {
 		return nil
 	}
@@ -67,13 +69,13 @@ func (p Publisher) Publish(r Report, err error) error {
 }
 
 func (p Publisher) hasStatusDir() bool {
-	_, err := treefile.Stat(filepath.Join(p.Tree, statusDir))
+	_, err := p.Tree.Stat(statusDir)
 	return err == nil
 }
 
 // writeDocument replaces a document. pmxcfs makes its directories, and shows it whole when it is closed.
 func (p Publisher) writeDocument(of string, text []byte) error {
-	return os.WriteFile(filepath.Join(p.Tree, statusDir, of), text, 0o640)
+	return p.Tree.Write(filepath.Join(statusDir, of), text)
 }
 
 func (p Publisher) document(r Report, err error, now time.Time) string {

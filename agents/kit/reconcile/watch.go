@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 
 	"github.com/fsnotify/fsnotify"
 )
@@ -31,7 +32,7 @@ type wakeUp struct {
 // A watcher turns changes in the watched directories into keys.
 type watcher struct {
 	keys    chan wakeUp
-	root    string
+	root    pvefs.Tree
 	watches []Watch
 	inputs  *inputs
 	cache   *fileCache
@@ -47,14 +48,14 @@ type watcher struct {
 // An identity tells a directory from another one at the same path.
 type identity struct{ dev, ino uint64 }
 
-func newWatcher(root string, watches []Watch, in *inputs, cache *fileCache, log *slog.Logger) (*watcher, error) {
+func newWatcher(root pvefs.Tree, watches []Watch, in *inputs, cache *fileCache, log *slog.Logger) (*watcher, error) {
 	notify, err := fsnotify.NewBufferedWatcher(4096)
 	if err != nil {
 		return nil, err
 	}
 	w := &watcher{
 		keys:    make(chan wakeUp),
-		root:    filepath.Clean(root),
+		root:    pvefs.At(filepath.Clean(root.Dir())),
 		inputs:  in,
 		cache:   cache,
 		dirs:    map[string]int{},
@@ -132,7 +133,7 @@ func (w *watcher) wait() { <-w.done }
 // dispatch sends the keys an event concerns: its path is that of a watched
 // directory or of an entry in one.
 func (w *watcher) dispatch(ctx context.Context, event fsnotify.Event) {
-	path, err := filepath.Rel(w.root, event.Name)
+	path, err := filepath.Rel(w.root.Dir(), event.Name)
 	if err != nil || layout.IsTemporary(filepath.Base(path)) {
 		return
 	}
@@ -165,7 +166,7 @@ func (w *watcher) refresh() (changed bool) {
 
 // refreshDir is refresh for one directory. live are the paths that the kernel watches.
 func (w *watcher) refreshDir(dir string, live []string) (changed bool) {
-	path := filepath.Join(w.root, dir)
+	path := w.root.Path(dir)
 	now, there := identify(path)
 	before, watched := w.seen[dir]
 	if there == watched && now == before && (!there || slices.Contains(live, path)) {
@@ -198,7 +199,7 @@ func identify(path string) (identity, bool) {
 
 // Notify calls changed with the key of each entry that changes in the watched directories, and with ""
 // if events may have been lost, until ctx ends. It is for an agent that has a loop of its own.
-func Notify(ctx context.Context, tree string, watches []Watch, log *slog.Logger, changed func(key string)) error {
+func Notify(ctx context.Context, tree pvefs.Tree, watches []Watch, log *slog.Logger, changed func(key string)) error {
 	w, err := newWatcher(tree, watches, newInputs(), nil, log)
 	if err != nil {
 		return err

@@ -3,13 +3,12 @@ package sample
 import (
 	"errors"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
 
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Samples are the last ones of everything.
@@ -20,8 +19,8 @@ type Samples struct {
 }
 
 // Read reads the file of the tree. A tree without one has no samples.
-func Read(tree string) (Samples, error) {
-	text, err := treefile.ReadFile(filepath.Join(tree, File))
+func Read(tree pvefs.Tree) (Samples, error) {
+	text, err := tree.ReadFile(File)
 	if errors.Is(err, os.ErrNotExist) {
 		err = nil
 	}

@@ -3,13 +3,13 @@ package sample
 import (
 	"bytes"
 	"maps"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"etcpve/agents/kit/reading"
 	"etcpve/cfs/format/vmlist"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // few is up to how many guests those that are stopped are treated like those that run.
@@ -22,9 +22,10 @@ const renewEvery = 18
 // A Rota says which guests of one node and kind a round measures. Of very many these are the
 // ones that run, have just stopped or were changed. The others' samples are renewed in turn.
 type Rota struct {
-	Tree, Node string
-	Kind       layout.Kind
-	Started    func() ([]uint32, error) // the guests that may be running
+	Tree    pvefs.Tree
+	Node    string
+	Kind    layout.Kind
+	Started func() ([]uint32, error) // the guests that may be running
 
 	list     reading.Virtual[map[uint32]uint64]
 	versions map[uint32]uint64 // of the configurations, in this round
@@ -35,7 +36,7 @@ type Rota struct {
 // Next returns the guests of the next round, or that it is for all of them.
 func (r *Rota) Next() (due []uint32, all bool) {
 	r.round = (r.round + 1) % renewEvery
-	versions, err := r.list.Read(filepath.Join(r.Tree, vmlist.File), r.changed)
+	versions, err := r.list.Read(r.Tree, vmlist.File, r.changed)
 	var started []uint32
 	if err == nil && len(versions) > few {
 		started, err = r.Started()

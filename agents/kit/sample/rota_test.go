@@ -10,17 +10,18 @@ import (
 	"time"
 
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestOfManyGuestsThoseAtRestTakeTurns(t *testing.T) {
 	started := []uint32{1000}
-	r := Rota{Tree: t.TempDir(), Node: "n1", Kind: layout.QEMU, Started: func() ([]uint32, error) { return started, nil }}
+	r := Rota{Tree: pvefs.At(t.TempDir()), Node: "n1", Kind: layout.QEMU, Started: func() ([]uint32, error) { return started, nil }}
 	list := func(guests, changed int) {
 		text := `{"ids": {"100": {"node": "n2", "type": "qemu", "version": 1}`
 		for vmid := 1000; vmid < 1000+guests; vmid++ {
 			text += fmt.Sprintf(",\n"+`"%d": {"node": "n1", "type": "qemu", "version": %d}`, vmid, map[bool]int{false: 1, true: 2}[vmid == changed])
 		}
-		if err := os.WriteFile(filepath.Join(r.Tree, ".vmlist"), []byte(text+"}}"), 0o600); err != nil {
+		if err := os.WriteFile(r.Tree.Path(".vmlist"), []byte(text+"}}"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -5,11 +5,12 @@ package sample
 import (
 	"bytes"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"etcpve/cfs/layout/pvefs"
 )
 
 // File is where samples are written, below the mount.
@@ -155,9 +156,9 @@ func plain(text string) string {
 const atOnce = 500
 
 // Publish writes lines into the file of the tree.
-func Publish(tree string, lines []string) error {
+func Publish(tree pvefs.Tree, lines []string) error {
 	for some := range slices.Chunk(lines, atOnce) {
-		if err := publish(filepath.Join(tree, File), []byte(strings.Join(some, ""))); err != nil {
+		if err := publish(tree.Path(File), []byte(strings.Join(some, ""))); err != nil {
 			return err
 		}
 	}

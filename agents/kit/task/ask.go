@@ -1,6 +1,7 @@
 package task
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -15,8 +16,7 @@ import (
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/rules/quota"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Times between two looks at the file of a task that is waited for.
@@ -51,14 +51,15 @@ const ownPrefix = "request-"
 
 // An Asking is one wish and how it is followed.
 type Asking struct {
-	Tree, Node string
-	LogDir     string            // of the logs, if Node is this node; else what Node shows of the log is followed
-	Line       func(line string) // gets each line of the log but the last one; nil does not follow it
-	GoesOn     bool              // the task is not stopped when the wait for it ends, as at a restart of the agent that has asked
+	Tree   pvefs.Tree
+	Node   string
+	LogDir string            // of the logs, if Node is this node; else what Node shows of the log is followed
+	Line   func(line string) // gets each line of the log but the last one; nil does not follow it
+	GoesOn bool              // the task is not stopped when the wait for it ends, as at a restart of the agent that has asked
 }
 
 // Ask has a task done by a node and waits for its end.
-func Ask(ctx context.Context, tree, node string, r Request) error {
+func Ask(ctx context.Context, tree pvefs.Tree, node string, r Request) error {
 	return Asking{Tree: tree, Node: node}.Do(ctx, r)
 }
 
@@ -69,7 +70,7 @@ func (a Asking) Do(ctx context.Context, r Request) error {
 	if err != nil {
 		return fmt.Errorf("task %s: %w", r.Type, err)
 	}
-	dir := filepath.Join(a.Tree, Dir(a.Node))
+	dir := Dir(a.Node)
 	var log follower
 	for asked, missed := time.Now(), 0; ; {
 		looked := time.Now()
@@ -95,13 +96,13 @@ func (a Asking) Do(ctx context.Context, r Request) error {
 		case f.Name == "":
 			missed, delay = missed+1, askPoll
 		case log.claimed == "" && time.Since(asked) > claimWait:
-			return fmt.Errorf("task %s: %w", r.Type, errors.Join(unclaimed(a.Node), withdraw(dir, name)))
+			return fmt.Errorf("task %s: %w", r.Type, errors.Join(unclaimed(a.Node), withdraw(a.Tree, dir, name)))
 		}
 		if err := wait.Sleep(ctx, delay); err != nil && a.GoesOn && log.claimed != "" {
 			return fmt.Errorf("task %s: %w", r.Type, err)
 		} else if err != nil {
 			// Nobody may do later what was given up.
-			return fmt.Errorf("task %s: %w", r.Type, errors.Join(err, giveUp(dir, name, log.claimed)))
+			return fmt.Errorf("task %s: %w", r.Type, errors.Join(err, giveUp(a.Tree, dir, name, log.claimed)))
 		}
 	}
 }
@@ -139,7 +140,7 @@ func (a Asking) begin(ctx context.Context, r Request, wanted func(File) (bool, e
 	if err != nil {
 		return File{}, fmt.Errorf("task %s: %w", r.Type, err)
 	}
-	dir := filepath.Join(a.Tree, Dir(a.Node))
+	dir := Dir(a.Node)
 	asked, claimed := time.Now(), ""
 	for {
 		looked := time.Now()
@@ -157,47 +158,27 @@ func (a Asking) begin(ctx context.Context, r Request, wanted func(File) (bool, e
 			return f, errors.New(f.Status)
 		}
 		if claimed == "" && time.Since(asked) > claimWait {
-			return f, fmt.Errorf("task %s: %w", r.Type, errors.Join(unclaimed(a.Node), withdraw(dir, name)))
+			return f, fmt.Errorf("task %s: %w", r.Type, errors.Join(unclaimed(a.Node), withdraw(a.Tree, dir, name)))
 		}
 		if err := wait.Sleep(ctx, nextLook(time.Since(asked), time.Since(looked))); err != nil {
-			return f, fmt.Errorf("task %s: %w", r.Type, errors.Join(err, giveUp(dir, name, claimed)))
+			return f, fmt.Errorf("task %s: %w", r.Type, errors.Join(err, giveUp(a.Tree, dir, name, claimed)))
 		}
 	}
 }
-
-// awayWait is how long the tree may be away while a task is waited for.
-const awayWait = time.Minute
 
 // look returns the file that a request is by now. It waits for a tree that is away: the task
 // goes on meanwhile.
-func (a Asking) look(ctx context.Context, name, claimed string) (File, error) {
-	for began := time.Now(); ; {
-		f, err := a.findRequest(name, claimed)
-		if err != nil && !a.away(err) { // the tree may have come back since the failure
-			f, err = a.findRequest(name, claimed)
-		}
-		if err == nil && f.Name == name && strings.HasPrefix(f.Status, tooMany) {
-			return File{}, errors.Join(&quota.Error{Text: f.Status, Retry: true}, withdraw(filepath.Join(a.Tree, Dir(a.Node)), name))
-		}
-		if !a.away(err) {
-			return f, err
-		}
-		if time.Since(began) > awayWait {
-			return f, fmt.Errorf("%w; the task is not cancelled, and may still run: see 'pvenode task list' once pmxcfs is back", errAway)
-		}
-		if err := wait.Sleep(ctx, askPoll); err != nil {
-			return f, err
-		}
+func (a Asking) look(ctx context.Context, name, claimed string) (f File, err error) {
+	waiting := a
+	waiting.Tree = a.Tree.Waiting(ctx, pvefs.RestartTimeout)
+	f, err = waiting.findRequest(name, claimed)
+	if a.Tree.IsUnavailable(err) {
+		return f, cmp.Or(ctx.Err(), fmt.Errorf("%w; the task is not cancelled, and may still run: see 'pvenode task list' once pmxcfs is back", errAway))
 	}
-}
-
-// away reports whether a failure is that of a tree whose daemon has ended.
-func (a Asking) away(err error) bool {
-	if err == nil {
-		return false
+	if err == nil && f.Name == name && strings.HasPrefix(f.Status, tooMany) {
+		return File{}, errors.Join(&quota.Error{Text: f.Status, Retry: true}, withdraw(a.Tree, Dir(a.Node), name))
 	}
-	_, e := treefile.StatNow(filepath.Join(a.Tree, Dir(a.Node)))
-	return treefile.IsDisconnected(err) || e != nil
+	return f, err
 }
 
 // drop puts a request where the node finds it, and returns its name.
@@ -212,8 +193,8 @@ func (a Asking) drop(ctx context.Context, r Request) (string, error) {
 		}
 	}
 	r.Params[requestKey] = name
-	path := filepath.Join(a.Tree, Dir(a.Node), name)
-	if err := draft.Check(ctx, path, nil, []byte(r.String())); err != nil {
+	path := filepath.Join(Dir(a.Node), name)
+	if err := a.Tree.Check(ctx, path, nil, []byte(r.String())); err != nil {
 		return "", err
 	}
 	text, err := seal(a.Tree, r.String())
@@ -224,30 +205,24 @@ func (a Asking) drop(ctx context.Context, r Request) (string, error) {
 		return "", err
 	}
 	// Through a name that is not watched, so that nobody claims half a request.
-	return name, draft.Save(path, []byte(text+authorizationLine(ctx)), 0o640)
+	return name, a.Tree.Save(path, []byte(text+authorizationLine(ctx)))
 }
 
 // giveUp takes back a request, or asks for the end of what it became.
-func giveUp(dir, name, claimed string) error {
+func giveUp(tree pvefs.Tree, dir, name, claimed string) error {
 	if claimed == "" {
-		return withdraw(dir, name)
+		return withdraw(tree, dir, name)
 	}
-	return stop(filepath.Join(dir, claimed))
+	return stop(tree, filepath.Join(dir, claimed))
 }
 
-func withdraw(dir, name string) error {
-	if err := treefile.Remove(filepath.Join(dir, name)); err != nil && !os.IsNotExist(err) {
-		return err
-	}
-	return nil
+func withdraw(tree pvefs.Tree, dir, name string) error {
+	return pvefs.IgnoreMissing(tree.Remove(filepath.Join(dir, name)))
 }
 
 // stop asks for the end of a task by a line in its file.
-func stop(path string) error {
-	if err := appendTo(path, "stop: 1\n"); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	return nil
+func stop(tree pvefs.Tree, path string) error {
+	return pvefs.IgnoreMissing(appendTo(tree, path, "stop: 1\n"))
 }
 
 // findRequest returns the file that a request is by now.
@@ -255,25 +230,25 @@ func (a Asking) findRequest(name, claimed string) (File, error) {
 	if claimed != "" {
 		return Named(a.Tree, a.Node, claimed)
 	}
-	dir := filepath.Join(a.Tree, Dir(a.Node))
-	text, err := treefile.ReadFile(filepath.Join(dir, name))
+	dir := Dir(a.Node)
+	text, err := a.Tree.ReadFile(filepath.Join(dir, name))
 	f := parseFile(name, string(text))
 	if err == nil && f.Status != "" { // a short task may have been claimed and done between the open and the read
-		_, err = treefile.Stat(filepath.Join(dir, name))
+		_, err = a.Tree.Stat(filepath.Join(dir, name))
 	}
 	if !errors.Is(err, os.ErrNotExist) {
 		return f, err
 	}
-	if upid, err := treefile.ReadFile(filepath.Join(a.Tree, layout.ClaimedDir, name)); err == nil {
+	if upid, err := a.Tree.ReadFile(filepath.Join(layout.ClaimedDir, name)); err == nil {
 		if f, err := Named(a.Tree, a.Node, strings.TrimSpace(string(upid))); err == nil {
 			return f, nil
 		}
 	}
-	return find(dir, requestKey, name) // the file system has restarted
+	return find(a.Tree, dir, requestKey, name) // the file system has restarted
 }
 
-func find(dir, key, value string) (File, error) {
-	all, err := scan(dir)
+func find(tree pvefs.Tree, dir, key, value string) (File, error) {
+	all, err := scan(tree, dir)
 	for _, f := range all {
 		if f.Request.Params[key] == value {
 			return f, nil
@@ -284,13 +259,13 @@ func find(dir, key, value string) (File, error) {
 
 // Find returns the file of the task of a node that has a parameter with a value;
 // it has no name if there is none.
-func Find(tree, node, key, value string) (File, error) {
-	return find(filepath.Join(tree, Dir(node)), key, value)
+func Find(tree pvefs.Tree, node, key, value string) (File, error) {
+	return find(tree, Dir(node), key, value)
 }
 
 // Named returns the file of a task of a node by its UPID.
-func Named(tree, node, upid string) (File, error) {
-	text, err := treefile.ReadFile(filepath.Join(tree, Dir(node), upid))
+func Named(tree pvefs.Tree, node, upid string) (File, error) {
+	text, err := tree.ReadFile(filepath.Join(Dir(node), upid))
 	if os.IsNotExist(err) {
 		err = errors.New("its file was removed")
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"etcpve/cfs/format/tasks"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // claimKey begins the parameters by which a task notes what it makes or removes,
@@ -73,9 +74,9 @@ func (r Request) claims() map[string]string {
 // Release takes things from all tasks of some nodes that have claimed them and not
 // ended. Whoever makes a thing calls it before, while nobody else can: what is not
 // there now is not what they made.
-func Release(tree string, nodes []string, is func(thing string) bool) error {
+func Release(tree pvefs.Tree, nodes []string, is func(thing string) bool) error {
 	return eachClaim(tree, nodes, is, func(dir string, f File, thing string) error {
-		err := appendTo(filepath.Join(dir, f.Name), tasks.Line(claimKey+asKey.Replace(thing), released))
+		err := appendTo(tree, filepath.Join(dir, f.Name), tasks.Line(claimKey+asKey.Replace(thing), released))
 		if errors.Is(err, os.ErrNotExist) {
 			return nil
 		}
@@ -85,7 +86,7 @@ func Release(tree string, nodes []string, is func(thing string) bool) error {
 
 // Claimant returns the name of a running task of some nodes that has claimed a thing, or "".
 // With purposes, only claims for one of those count.
-func Claimant(tree string, nodes []string, is func(thing string) bool, purposes ...string) (name string, err error) {
+func Claimant(tree pvefs.Tree, nodes []string, is func(thing string) bool, purposes ...string) (name string, err error) {
 	err = eachClaim(tree, nodes, is, func(_ string, f File, thing string) error {
 		isMeant := purposes == nil || slices.Contains(purposes, f.Request.claims()[thing])
 		if isMeant && !f.silenced() {
@@ -97,10 +98,10 @@ func Claimant(tree string, nodes []string, is func(thing string) bool, purposes 
 }
 
 // eachClaim visits the matching claims of the unfinished tasks of some nodes.
-func eachClaim(tree string, nodes []string, is func(thing string) bool, visit func(dir string, f File, thing string) error) error {
+func eachClaim(tree pvefs.Tree, nodes []string, is func(thing string) bool, visit func(dir string, f File, thing string) error) error {
 	for _, node := range nodes {
-		dir := filepath.Join(tree, Dir(node))
-		all, err := scan(dir)
+		dir := Dir(node)
+		all, err := scan(tree, dir)
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}

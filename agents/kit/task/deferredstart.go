@@ -7,8 +7,7 @@ import (
 
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/upid"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // DefersStart reports whether the guest in the id of a request must not start until the task has ended and is
@@ -21,9 +20,9 @@ func (r Request) DefersStart() bool {
 
 // DeferringStart returns a task of a node that has the lock of a guest and defers its start, or the zero File.
 // Each start asks, so it reads only the files that are named after the guest.
-func DeferringStart(tree, node string, vmid uint32) (File, error) {
-	dir := filepath.Join(tree, Dir(node))
-	entries, err := treefile.ReadDir(dir)
+func DeferringStart(tree pvefs.Tree, node string, vmid uint32) (File, error) {
+	dir := Dir(node)
+	entries, err := tree.ReadDir(dir)
 	id := fmt.Sprintf(":%d:", vmid)
 	for _, e := range entries {
 		if !strings.Contains(e.Name(), id) {
@@ -33,8 +32,8 @@ func DeferringStart(tree, node string, vmid uint32) (File, error) {
 		if own, access := (Request{Type: claimed.Type, ID: claimed.ID}).declaredLock(); own != vmid || access == "" {
 			continue
 		}
-		text, err := treefile.ReadFile(filepath.Join(dir, e.Name()))
-		if err = draft.IgnoreMissing(err); err != nil {
+		text, err := tree.ReadFile(filepath.Join(dir, e.Name()))
+		if err = pvefs.IgnoreMissing(err); err != nil {
 			return File{}, err
 		}
 		if f := parseFile(e.Name(), string(text)); f.IsUnfinished() && f.Request.DefersStart() && f.accessTo(vmid).IsHeld() {

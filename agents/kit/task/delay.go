@@ -7,11 +7,12 @@ import (
 	"time"
 
 	"etcpve/cfs/format/upid"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Delayed is the answer to who has a task done: its UPID, or nothing if it is done
 // within the time that the caller grants, a parameter in seconds.
-func Delayed(ctx context.Context, tree, name, seconds string) (any, error) {
+func Delayed(ctx context.Context, tree pvefs.Tree, name, seconds string) (any, error) {
 	limit, err := strconv.Atoi(seconds)
 	if err != nil { // none was given
 		return name, nil

@@ -3,13 +3,11 @@ package task
 import (
 	"errors"
 	"io/fs"
-	"path/filepath"
 	"strings"
 	"time"
 
 	"etcpve/cfs/format/upid"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // ListDone adds work that an agent has done by itself to the node's tasks, as one that has ended well.
@@ -27,7 +25,7 @@ func ListDone(o Options, r Request, began time.Time, line string) error {
 	for err = fs.ErrExist; errors.Is(err, fs.ErrExist); {
 		f.UPID.PID = a.number()
 		f.Name = f.UPID.String()
-		err = draft.Create(a.path(f.Name), []byte(r.String()+outcomeLines(status, now)), 0o640)
+		err = a.Tree.Create(a.path(f.Name), []byte(r.String()+outcomeLines(status, now)))
 	}
 	if err != nil {
 		return err
@@ -43,8 +41,8 @@ func ListDone(o Options, r Request, began time.Time, line string) error {
 }
 
 // IsWorkingOn reports whether a node has an unfinished task with an id, of a type that is wanted.
-func IsWorkingOn(tree, node, id string, isWanted func(taskType string) bool) (bool, error) {
-	entries, err := treefile.ReadDir(filepath.Join(tree, Dir(node)))
+func IsWorkingOn(tree pvefs.Tree, node, id string, isWanted func(taskType string) bool) (bool, error) {
+	entries, err := tree.ReadDir(Dir(node))
 	for _, e := range entries {
 		if !strings.Contains(e.Name(), ":"+id+":") {
 			continue
@@ -55,5 +53,5 @@ func IsWorkingOn(tree, node, id string, isWanted func(taskType string) bool) (bo
 			}
 		}
 	}
-	return false, draft.IgnoreMissing(err)
+	return false, pvefs.IgnoreMissing(err)
 }

@@ -2,21 +2,18 @@ package task
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"strings"
-	"time"
+	"syscall"
 
 	"etcpve/agents/kit/guests/inventory"
-	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/inventoryfile"
 	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A repair can come long after its task, when another guest has the VMID. So a task that has a repair
@@ -25,7 +22,7 @@ const guestIDKey = "guest-id"
 
 // identifyGuest returns the ID of the guest with a VMID, or "" if there is no such guest. A guest
 // without an ID gets one.
-func identifyGuest(ctx context.Context, tree string, vmid uint32) (string, error) {
+func identifyGuest(ctx context.Context, tree pvefs.Tree, vmid uint32) (string, error) {
 	id, exists, err := readGuestID(tree, vmid)
 	if err == nil && exists && id == "" {
 		return trash.Dir(ctx, tree).Identify(vmid, inventoryfile.NewID())
@@ -33,13 +30,13 @@ func identifyGuest(ctx context.Context, tree string, vmid uint32) (string, error
 	return id, err
 }
 
-func readGuestID(tree string, vmid uint32) (id string, exists bool, err error) {
+func readGuestID(tree pvefs.Tree, vmid uint32) (id string, exists bool, err error) {
 	var r inventory.Record
-	if _, exists, err = view.Dir(tree).Locate(vmid); exists {
+	if _, exists, err = view.Of(tree).Locate(vmid); exists {
 		r, err = inventory.Load(tree, vmid)
 	}
-	if _, missing := treefile.StatNow(filepath.Join(tree, "nodes")); err == nil && missing != nil {
-		err = errAway // so a file that was not found may exist
+	if _, missing := tree.Immediate().Stat("nodes"); err == nil && missing != nil {
+		err = fmt.Errorf("%w: %w", errAway, syscall.ENOTCONN) // so a file that was not found may exist
 	}
 	return r.ID(), exists, err
 }
@@ -58,30 +55,16 @@ func (l *Log) NoteGuests(ctx context.Context, vmids ...uint32) error {
 		return nil
 	}
 	for _, vmid := range vmids {
-		id, err := identifyGuest(ctx, l.agent.Tree, vmid)
+		id, err := identifyGuest(ctx, l.agent.TaskTree, vmid)
 		if err == nil && id != "" {
 			l.guests[vmid] = id
 			err = l.keep(guestIDKey, fmt.Sprintf("%d=%s", vmid, id))
 		}
-		if err != nil && !IsTreeFull(l.agent.Tree, err) { // the tasks that make room must still run
+		if err != nil && !IsTreeFull(l.agent.TaskTree, err) { // the tasks that make room must still run
 			return fmt.Errorf("cannot record the ID of guest %d: %w", vmid, err)
 		}
 	}
 	return nil
-}
-
-// retryWhileAway repeats a call that fails because pmxcfs restarts or has no quorum, as the handlers do.
-func (a *Agent) retryWhileAway(ctx context.Context, do func() error) error {
-	for deadline := time.Now().Add(awayWait); ; {
-		err := do()
-		if err == nil {
-			return nil
-		}
-		isAway := errors.Is(err, errAway) || treefile.IsUnanswered(err) || treefile.IsDueToQuorum(a.Tree, err) || !a.writable()
-		if !isAway || time.Now().After(deadline) || wait.Sleep(ctx, askPoll) != nil {
-			return err
-		}
-	}
 }
 
 // HasLost reports whether a task must leave a VMID alone: it has another guest than the task has noted,
@@ -95,8 +78,8 @@ func (l *Log) HasLost(ctx context.Context, vmid uint32) (isLost bool, err error)
 	case l.guests[vmid] == "":
 		return false, nil
 	}
-	err = l.agent.retryWhileAway(ctx, func() error {
-		id, exists, err := readGuestID(l.agent.Tree, vmid)
+	err = l.agent.TaskTree.Retry(ctx, func() error {
+		id, exists, err := readGuestID(l.agent.TaskTree, vmid)
 		isLost = err == nil && exists && id != l.guests[vmid]
 		return err
 	})
@@ -107,7 +90,7 @@ func (l *Log) HasLost(ctx context.Context, vmid uint32) (isLost bool, err error)
 func (a *Agent) takeGuests(ctx context.Context, r Request, log *Log) error {
 	log.request, log.awaitedLocks = r, strings.Fields(r.Params[tasks.WaitForLock])
 	if a.Repairs[r.Type] != nil {
-		if err := a.retryWhileAway(ctx, func() error { return log.NoteGuests(ctx, r.changedGuests()...) }); err != nil {
+		if err := a.TaskTree.Retry(ctx, func() error { return log.NoteGuests(ctx, r.changedGuests()...) }); err != nil {
 			return err
 		}
 	}

@@ -9,7 +9,6 @@ import (
 
 	"etcpve/cfs/format/inventoryfile"
 	"etcpve/cfs/format/upid"
-	"etcpve/cfs/layout/draft"
 )
 
 func TestARepairRunsOnlyForItsOwnGuest(t *testing.T) {
@@ -32,8 +31,7 @@ func TestARepairRunsOnlyForItsOwnGuest(t *testing.T) {
 				inventoryfile.Path(100):         tc.record,
 				Dir("n1") + "/" + lost.String(): "type: qmdestroy\nid: 100\nbegun: 1\n" + tc.note,
 			} {
-				path := filepath.Join(o.Tree, name)
-				if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), draft.Save(path, []byte(text), 0o640)); err != nil {
+				if err := errors.Join(os.MkdirAll(o.Tree.Path(filepath.Dir(name)), 0o755), o.Tree.Save(name, []byte(text))); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -18,6 +18,7 @@ import (
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A guest's operation lock is stored in the files of the node's unfinished tasks (see tasks.LockKey), so it
@@ -52,8 +53,8 @@ func (f File) accessTo(vmid uint32) tasks.Access {
 }
 
 // lockHolders returns the unfinished tasks of a node whose lock on a guest is in the way, but for the one called except.
-func lockHolders(tree, node string, vmid uint32, isInTheWay func(tasks.Access) bool, except string) (holders []File, err error) {
-	all, err := scan(filepath.Join(tree, Dir(node)))
+func lockHolders(tree pvefs.Tree, node string, vmid uint32, isInTheWay func(tasks.Access) bool, except string) (holders []File, err error) {
+	all, err := scan(tree, Dir(node))
 	for _, f := range all {
 		if f.UPID.Type != "" && f.Name != except && f.IsUnfinished() && isInTheWay(f.accessTo(vmid)) {
 			holders = append(holders, f)
@@ -64,12 +65,12 @@ func lockHolders(tree, node string, vmid uint32, isInTheWay func(tasks.Access) b
 
 // GiveUpFailedRepairs takes the lock of a guest from the tasks of a node whose repair has failed. They then
 // leave the guest alone. A task that runs, or whose repair has yet to be tried, keeps its lock.
-func GiveUpFailedRepairs(tree, node string, vmid uint32) error {
+func GiveUpFailedRepairs(tree pvefs.Tree, node string, vmid uint32) error {
 	holders, err := lockHolders(tree, node, vmid, tasks.Access.IsHeld, "")
 	err = ignoreNoTasks(err)
 	for _, f := range holders {
 		if f.repairFailure != "" {
-			err = errors.Join(err, appendTo(filepath.Join(tree, Dir(node), f.Name), tasks.Line(tasks.LockKey, lockLine(vmid, tasks.Revoked))))
+			err = errors.Join(err, appendTo(tree, filepath.Join(Dir(node), f.Name), tasks.Line(tasks.LockKey, lockLine(vmid, tasks.Revoked))))
 		}
 	}
 	return err
@@ -87,7 +88,7 @@ func (l *Log) setLock(ctx context.Context, vmid uint32, state tasks.Access) erro
 	if l.locks[vmid] == state {
 		return nil
 	}
-	if err := l.agent.retryWhileAway(ctx, func() error { return l.keep(tasks.LockKey, lockLine(vmid, state)) }); err != nil {
+	if err := l.agent.TaskTree.Retry(ctx, func() error { return l.keep(tasks.LockKey, lockLine(vmid, state)) }); err != nil {
 		return fmt.Errorf("cannot store the lock of guest %d: %w", vmid, err)
 	}
 	l.locks[vmid] = state
@@ -99,8 +100,8 @@ func (l *Log) findLockHolders(ctx context.Context, vmid uint32, access tasks.Acc
 	isInTheWay := func(other tasks.Access) bool {
 		return other.Excludes(access) || other == tasks.BackingUp && slices.Contains(l.awaitedLocks, string(tasks.BackingUp))
 	}
-	err = l.agent.retryWhileAway(ctx, func() (err error) {
-		holders, err = lockHolders(l.agent.Tree, l.agent.Node, vmid, isInTheWay, l.upid)
+	err = l.agent.TaskTree.Retry(ctx, func() (err error) {
+		holders, err = lockHolders(l.agent.TaskTree, l.agent.Node, vmid, isInTheWay, l.upid)
 		return err
 	})
 	return holders, err
@@ -172,7 +173,7 @@ func (l *Log) awaitLock(ctx context.Context, vmid uint32, access tasks.Access) e
 // that reason instead.
 func (l *Log) checkWaiting(vmid uint32, holders []File) error {
 	if l.request.Params["skiplock"] == "1" {
-		return GiveUpFailedRepairs(l.agent.Tree, l.agent.Node, vmid)
+		return GiveUpFailedRepairs(l.agent.TaskTree, l.agent.Node, vmid)
 	}
 	if t, _ := tasks.Find(l.request.Type); !t.Internal { // the receiver of a migration finds the line of its sender
 		if err := l.checkLockLine(vmid); err != nil {
@@ -189,7 +190,7 @@ func (l *Log) checkWaiting(vmid uint32, holders []File) error {
 
 func (l *Log) checkLockLine(vmid uint32) error {
 	for _, kind := range []layout.Kind{layout.QEMU, layout.LXC} {
-		c, _, err := view.Dir(l.agent.Tree).Guest(layout.Guest{VMID: vmid, Node: l.agent.Node, Kind: kind})
+		c, _, err := view.Of(l.agent.TaskTree).Guest(layout.Guest{VMID: vmid, Node: l.agent.Node, Kind: kind})
 		if err == nil && !slices.Contains(l.awaitedLocks, c.Main.Get("lock")) { // the handler reports a file that it cannot read
 			return c.CheckLock()
 		}
@@ -233,7 +234,7 @@ func (l *Log) LockForBackup(ctx context.Context, vmid uint32, setLine func() err
 	}
 	l.awaitedLocks = []string{"snapshot", "snapshot-delete"}
 	if err = l.awaitLock(ctx, vmid, tasks.Shared); err == nil {
-		err = l.agent.retryWhileAway(ctx, func() error { return l.NoteGuests(ctx, vmid) })
+		err = l.agent.TaskTree.Retry(ctx, func() error { return l.NoteGuests(ctx, vmid) })
 	}
 	if err == nil {
 		err = setLine()

@@ -11,15 +11,13 @@ import (
 	"testing"
 
 	"etcpve/cfs/format/upid"
-	"etcpve/cfs/layout/draft"
 	"etcpve/fixtures/await"
 )
 
 // saveInTree writes a file of a node's tree.
 func saveInTree(t *testing.T, o Options, name, text string) {
 	t.Helper()
-	path := filepath.Join(o.Tree, name)
-	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), draft.Save(path, []byte(text), 0o640)); err != nil {
+	if err := errors.Join(os.MkdirAll(o.Tree.Path(filepath.Dir(name)), 0o755), o.Tree.Save(name, []byte(text))); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -13,7 +13,6 @@ import (
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/upid"
-	"etcpve/cfs/layout/treefile"
 )
 
 // A Log is the log of one task.
@@ -95,9 +94,9 @@ func (l *Log) RepairOnFailure(isWanted bool) {
 func (a *Agent) tie(l *Log, name string) {
 	l.agent, l.guests, l.locks = a, map[uint32]string{}, map[uint32]tasks.Access{}
 	l.repairsOnFailure = new(atomic.Bool)
-	l.keep = func(pairs ...string) error { return a.keep(name, pairs...) }
+	l.keep = func(pairs ...string) error { return keep(a.TaskTree, a.path(name), pairs...) }
 	l.read = func() (File, error) {
-		text, err := treefile.ReadFile(a.path(name))
+		text, err := a.Tree.ReadFile(a.path(name))
 		if errors.Is(err, os.ErrNotExist) && !a.present() {
 			err = errAway
 		}

@@ -18,8 +18,7 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/upid"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A named request is one that an operator saved under a name of their own. The agent leaves that
@@ -54,10 +53,10 @@ type save struct {
 // saves returns the versions of a file in the directory of tasks, oldest first. A tree without a
 // history knows only the last one.
 func (a *Agent) saves(name string) (all []save, err error) {
-	if _, err := treefile.Stat(filepath.Join(a.Tree, history.Dir)); err != nil {
-		info, err := treefile.Stat(a.path(name))
+	if _, err := a.Tree.Stat(history.Dir); err != nil {
+		info, err := a.Tree.Stat(a.path(name))
 		if err != nil {
-			return nil, draft.IgnoreMissing(err)
+			return nil, pvefs.IgnoreMissing(err)
 		}
 		return []save{{uint64(info.ModTime().UnixNano()), info.ModTime()}}, nil
 	}
@@ -86,17 +85,17 @@ type naming struct {
 func (a *Agent) observeNamed(name string, desired File) (n naming, err error) {
 	started, err := os.ReadFile(a.markPath(name))
 	n.marked = err == nil
-	text, err := treefile.ReadFile(a.path(name))
+	text, err := a.Tree.ReadFile(a.path(name))
 	if desired.unsaved {
 		text, err = []byte(desired.text), nil
 	}
 	f := parseFile(name, string(text))
 	if err != nil || !f.isNamed() {
 		n.gone = n.marked && errors.Is(err, os.ErrNotExist) && a.present()
-		return n, draft.IgnoreMissing(err)
+		return n, pvefs.IgnoreMissing(err)
 	}
 	saves, err1 := a.saves(name)
-	all, err2 := scan(filepath.Join(a.Tree, Dir(a.Node)))
+	all, err2 := scan(a.Tree, Dir(a.Node))
 	if err := cmp.Or(err1, err2); err != nil {
 		return n, fmt.Errorf("task %s: %w", name, err)
 	}
@@ -208,9 +207,9 @@ func (a *Agent) planNamed(f File, s State) []Action {
 // limit passes a request's stop and time-limit on to its running task.
 func (a *Agent) limit(task File) error {
 	if task.Stop {
-		return stop(a.path(task.Name))
+		return stop(a.Tree, a.path(task.Name))
 	}
-	return draft.IgnoreMissing(a.keep(task.Name, "time-limit", strconv.Itoa(task.Limit)))
+	return pvefs.IgnoreMissing(keep(a.Tree, a.path(task.Name), "time-limit", strconv.Itoa(task.Limit)))
 }
 
 // markPath is the file on the node's own disk that has the last version of a named request that
@@ -226,10 +225,10 @@ func (a *Agent) claimNamed(ctx context.Context, f File) error {
 		err = a.noteGuests(ctx, f) // before the task can remove or renumber them
 	}
 	if err == nil {
-		err = draft.Save(a.path(copied), []byte(text), 0o640)
+		err = a.Tree.Save(a.path(copied), []byte(text))
 	}
 	if err == nil {
-		err = errors.Join(a.claim(f, copied), draft.IgnoreMissing(treefile.Remove(a.path(copied)))) // it is left after a refusal
+		err = errors.Join(a.claim(f, copied), pvefs.IgnoreMissing(a.Tree.Remove(a.path(copied)))) // it is left after a refusal
 	}
 	if err == nil {
 		err = errors.Join(a.noteRun(f), os.WriteFile(a.markPath(f.Name), []byte(version), 0o640))
@@ -242,13 +241,13 @@ func (a *Agent) claimNamed(ctx context.Context, f File) error {
 
 // trimNamed removes the named requests that ended first, if there are too many.
 func (a *Agent) trimNamed() error {
-	all, err := scan(filepath.Join(a.Tree, Dir(a.Node)))
+	all, err := scan(a.Tree, Dir(a.Node))
 	last := lastTasks(all)
 	ended := slices.DeleteFunc(all, func(f File) bool { return !f.isNamed() || last[f.Name].Ended == 0 })
 	slices.SortFunc(ended, func(a, b File) int { return cmp.Compare(last[a.Name].Ended, last[b.Name].Ended) })
 	for _, f := range ended[:max(0, len(ended)-maxNamed)] {
 		if a.sameRequest(f, last[f.Name]) { // else it is about to run
-			err = errors.Join(err, draft.IgnoreMissing(treefile.Remove(a.path(f.Name))))
+			err = errors.Join(err, pvefs.IgnoreMissing(a.Tree.Remove(a.path(f.Name))))
 		}
 	}
 	return err
@@ -260,10 +259,10 @@ func (a *Agent) isResult(name string) bool {
 	if err != nil || f.named == "" || f.Status == "" {
 		return false
 	}
-	if _, err := treefile.Stat(a.path(f.named)); errors.Is(err, os.ErrNotExist) {
+	if _, err := a.Tree.Stat(a.path(f.named)); errors.Is(err, os.ErrNotExist) {
 		return false
 	}
-	all, err := scan(filepath.Join(a.Tree, Dir(a.Node)))
+	all, err := scan(a.Tree, Dir(a.Node))
 	return err != nil || lastTasks(all)[f.named].Name == name
 }
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // An operator saves requests in a plain directory, and drives the agent's loop by hand.
@@ -34,9 +34,9 @@ func newOperator(t *testing.T) *operator {
 		}
 		return nil
 	}
-	options := Options{Tree: t.TempDir(), Node: "n1", LogDir: t.TempDir(), Log: slog.New(slog.DiscardHandler),
+	options := Options{Tree: pvefs.At(t.TempDir()), Node: "n1", LogDir: t.TempDir(), Log: slog.New(slog.DiscardHandler),
 		Handlers: map[string]Handler{"resize": record, "qmstart": record, "qmstop": record, "vzdump": record, "qmrollback": record}}
-	o.must(os.MkdirAll(filepath.Join(options.Tree, Dir("n1")), 0o755))
+	o.must(os.MkdirAll(options.Tree.Path(Dir("n1")), 0o755))
 	var err error
 	o.agent, err = New(options)
 	o.must(err)
@@ -54,8 +54,8 @@ func (o *operator) must(err error) {
 func (o *operator) save(pause time.Duration, name, text string) {
 	o.Helper()
 	o.clock = o.clock.Add(pause + 2*time.Millisecond)
-	o.must(draft.Save(o.agent.path(name), []byte(text), 0o640))
-	o.must(os.Chtimes(o.agent.path(name), o.clock, o.clock))
+	o.must(o.agent.Tree.Save(o.agent.path(name), []byte(text)))
+	o.must(os.Chtimes(o.agent.Tree.Path(o.agent.path(name)), o.clock, o.clock))
 	known, err := Recent(o.agent.Tree, "n1")
 	o.must(err)
 	o.settle()
@@ -63,14 +63,14 @@ func (o *operator) save(pause time.Duration, name, text string) {
 	o.must(err)
 	for _, f := range all { // a new task comes right after its request
 		if !strings.Contains(fmt.Sprint(known), f.Name) {
-			o.must(os.Chtimes(o.agent.path(f.Name), o.clock, o.clock.Add(time.Millisecond)))
+			o.must(os.Chtimes(o.agent.Tree.Path(o.agent.path(f.Name)), o.clock, o.clock.Add(time.Millisecond)))
 		}
 	}
 }
 
 func (o *operator) look(name string) (File, State) {
 	o.Helper()
-	f, err := o.agent.Desired(view.Dir(o.agent.Tree), name)
+	f, err := o.agent.Desired(view.Of(o.agent.Tree), name)
 	o.must(err)
 	s, err := o.agent.Observe(o.Context(), name, f)
 	o.must(err)
@@ -81,7 +81,7 @@ func (o *operator) look(name string) (File, State) {
 func (o *operator) settle() {
 	o.Helper()
 	for round, acted := 0, true; acted; round++ {
-		entries, err := os.ReadDir(filepath.Join(o.agent.Tree, Dir("n1")))
+		entries, err := os.ReadDir(o.agent.Tree.Path(Dir("n1")))
 		if o.must(err); round > 10 {
 			o.Fatalf("the agent does not come to rest; it ran %v", o.ran)
 		}
@@ -184,7 +184,7 @@ func TestRemovingTheTaskDoesNotRunItsRequestAgain(t *testing.T) {
 	o := newOperator(t)
 	o.save(0, "grow", grow)
 	_, s := o.look("grow")
-	o.must(os.Remove(o.agent.path(s.naming.task.Name)))
+	o.must(os.Remove(o.agent.Tree.Path(o.agent.path(s.naming.task.Name))))
 	var err error
 	o.agent, err = New(o.agent.Options)
 	o.must(err)
@@ -221,8 +221,8 @@ func TestADestructiveRequestRunsOnce(t *testing.T) {
 	o.save(0, "back", rollback)
 	o.wantRan("qmrollback qmstart qmrollback")
 
-	o.must(os.RemoveAll(filepath.Join(o.agent.Tree, Dir("n1")))) // as after a week
-	o.must(os.Mkdir(filepath.Join(o.agent.Tree, Dir("n1")), 0o755))
+	o.must(os.RemoveAll(o.agent.Tree.Path(Dir("n1")))) // as after a week
+	o.must(os.Mkdir(o.agent.Tree.Path(Dir("n1")), 0o755))
 	o.must(o.agent.Apply(t.Context(), "back", Action{Step: Forget}))
 	o.save(time.Hour, "back", "# restored\n"+rollback)
 	o.wantRan("qmrollback qmstart qmrollback")
@@ -236,7 +236,7 @@ func TestADestructiveRequestDoesNotRunAgainOnAnotherNode(t *testing.T) {
 	first, second := newOperator(t), newOperator(t)
 	first.save(0, "back", rollback)
 	first.wantRan("qmrollback")
-	second.must(os.CopyFS(filepath.Join(second.agent.Tree, "priv"), os.DirFS(filepath.Join(first.agent.Tree, "priv"))))
+	second.must(os.CopyFS(second.agent.Tree.Path("priv"), os.DirFS(first.agent.Tree.Path("priv"))))
 	second.save(0, "back", rollback)
 	if f, _ := second.look("back"); !strings.Contains(f.Status, "this request ran at") || len(second.ran) > 0 {
 		t.Errorf("the status is %q and %v ran, want a refusal", f.Status, second.ran)
@@ -246,13 +246,13 @@ func TestADestructiveRequestDoesNotRunAgainOnAnotherNode(t *testing.T) {
 func TestADestructiveRequestIsForTheGuestOfItsTime(t *testing.T) {
 	o := newOperator(t)
 	log := func(name, text string) {
-		dir := filepath.Join(o.agent.Tree, ".history", name)
+		dir := o.agent.Tree.Path(".history", name)
 		o.must(errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, "log"), []byte(text), 0o600)))
 	}
 	const at = " 2026-01-01T00:00:00Z n1 root "
 	log("priv/inventory/100", "1"+at+"9\n3"+at+"removed\n4"+at+"9\n")
 	for version, id := range map[string]string{"1": "first", "4": "second"} {
-		o.must(os.WriteFile(filepath.Join(o.agent.Tree, ".history/priv/inventory/100", version), []byte(`{"identity":{"guest":"`+id+`"}}`), 0o600))
+		o.must(os.WriteFile(o.agent.Tree.Path(".history/priv/inventory/100", version), []byte(`{"identity":{"guest":"`+id+`"}}`), 0o600))
 	}
 	o.createGuest(100, "second")
 	log("nodes/n1/tasks/early", "2"+at+"9\n")

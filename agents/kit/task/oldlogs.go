@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"etcpve/cfs/format/upid"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // maxLogs is how many task logs a node keeps. The indexes list far fewer tasks.
@@ -25,7 +25,7 @@ func removeOldLogs(dir string, keep int) error {
 	}
 	slices.SortFunc(ids, func(a, b upid.UPID) int { return cmp.Compare(b.StartTime, a.StartTime) })
 	for _, id := range ids[min(keep, len(ids)):] {
-		err = errors.Join(err, draft.IgnoreMissing(os.Remove(logPath(dir, id))))
+		err = errors.Join(err, pvefs.IgnoreMissing(os.Remove(logPath(dir, id))))
 	}
 	return err
 }

@@ -6,16 +6,18 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"etcpve/agents/kit/host"
 	"etcpve/cfs/format/secret"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
+	"etcpve/cfs/layout/statefile"
 )
 
 // A destructive request runs at most once. Copies of the tree hold old requests, so saving one again
@@ -32,14 +34,15 @@ const (
 // ranListName is the list of the destructive requests.
 const ranListName = "requests-run"
 
-// listPaths returns the copies of a list for a request. The one on the node's own disk survives an older
-// copy of the tree, and the one in the tree follows a guest to another node.
-func (a *Agent) listPaths(name string, f File) []string {
-	paths := []string{filepath.Join(a.LogDir, name+".list")}
-	if _, isGuest := layout.ParseVMID(f.Request.ID); isGuest || name == guestListName {
-		paths = append(paths, filepath.Join(a.Tree, "priv", name))
-	}
-	return paths
+// A list has two copies. The one on the node's own disk survives an older copy of the tree, and the one
+// in the tree follows a guest to another node.
+
+func (a *Agent) localList(name string) string { return filepath.Join(a.LogDir, name+".list") }
+
+// sharedList returns the copy in the tree, if a request belongs there.
+func sharedList(name string, f File) (path string, isNeeded bool) {
+	_, isGuest := layout.ParseVMID(f.Request.ID)
+	return "priv/" + name, isGuest || name == guestListName
 }
 
 // requestDigest identifies a named request. Secrets in it do not count.
@@ -69,25 +72,45 @@ func (a *Agent) addToList(name string, f File, value string) (err error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), claimWait) // the task has started, so a stop of the agent must not lose the note
 	defer cancel()
-	for _, path := range a.listPaths(name, f) {
-		err = errors.Join(err, treefile.MkdirAll(filepath.Dir(path), 0o700), draft.Edit(ctx, path, 0o600, add))
+	err = editLocalFile(ctx, a.localList(name), add)
+	if path, isNeeded := sharedList(name, f); isNeeded {
+		err = errors.Join(err, a.Tree.MkdirAll("priv"), a.Tree.Edit(ctx, path, add))
 	}
 	return err
 }
 
+// editLocalFile changes a file on the node's own disk, which several processes write.
+func editLocalFile(ctx context.Context, path string, change func(string) (string, error)) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	unlock, err := host.Flock(ctx, path+".lock")
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	old, err := os.ReadFile(path)
+	if pvefs.IgnoreMissing(err) != nil {
+		return err
+	}
+	text, err := change(string(old))
+	if err != nil {
+		return err
+	}
+	return statefile.WriteUnsynced(path, []byte(text), 0o600)
+}
+
 // findInList returns the value of a request's line in a list, or "".
 func (a *Agent) findInList(name string, f File) (string, error) {
-	for _, path := range a.listPaths(name, f) {
-		list, err := treefile.ReadFile(path)
-		if draft.IgnoreMissing(err) != nil {
-			return "", err
-		}
-		if _, rest, found := strings.Cut(string(list), "\n"+requestDigest(f)+" "); found {
-			value, _, _ := strings.Cut(rest, "\n")
-			return value, nil
-		}
+	prefix := "\n" + requestDigest(f) + " "
+	list, err := os.ReadFile(a.localList(name))
+	isOnlyShared := pvefs.IgnoreMissing(err) == nil && !strings.Contains(string(list), prefix)
+	if path, isNeeded := sharedList(name, f); isNeeded && isOnlyShared {
+		list, err = a.Tree.ReadFile(path)
 	}
-	return "", nil
+	_, rest, _ := strings.Cut(string(list), prefix)
+	value, _, _ := strings.Cut(rest, "\n")
+	return value, pvefs.IgnoreMissing(err)
 }
 
 // wasClaimed reports whether a request of Asking has been saved a second time. A writer repeats a save
@@ -96,8 +119,8 @@ func (a *Agent) wasClaimed(f File) (bool, error) {
 	if !strings.HasPrefix(f.Name, ownPrefix) || f.Request.Params[requestKey] != f.Name {
 		return false, nil
 	}
-	_, err := treefile.Stat(filepath.Join(a.Tree, layout.ClaimedDir, f.Name))
-	return err == nil, draft.IgnoreMissing(err)
+	_, err := a.Tree.Stat(filepath.Join(layout.ClaimedDir, f.Name))
+	return err == nil, pvefs.IgnoreMissing(err)
 }
 
 // repeatHint tells how to run a destructive request a second time.

@@ -6,24 +6,25 @@ import (
 	"path/filepath"
 
 	"etcpve/agents/kit/wait"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // StopAll asks for the end of all tasks of a node that do the same work, waits
 // until they have ended, and returns how many there were.
-func StopAll(ctx context.Context, tree, node, kind, id string) (n int, err error) {
+func StopAll(ctx context.Context, tree pvefs.Tree, node, kind, id string) (n int, err error) {
 	return stopAll(ctx, tree, node, kind, func(f File) bool { return f.Request.ID == id })
 }
 
 // StopAllOf is StopAll for all tasks of a type, whatever they work on.
-func StopAllOf(ctx context.Context, tree, node, kind string) (n int, err error) {
+func StopAllOf(ctx context.Context, tree pvefs.Tree, node, kind string) (n int, err error) {
 	return stopAll(ctx, tree, node, kind, func(File) bool { return true })
 }
 
-func stopAll(ctx context.Context, tree, node, kind string, meant func(File) bool) (n int, err error) {
-	dir := filepath.Join(tree, Dir(node))
+func stopAll(ctx context.Context, tree pvefs.Tree, node, kind string, meant func(File) bool) (n int, err error) {
+	dir := Dir(node)
 	asked := map[string]bool{}
 	for {
-		going, err := atWork(dir, kind, meant)
+		going, err := atWork(tree, dir, kind, meant)
 		if err != nil || len(going) == 0 {
 			return len(asked), err
 		}
@@ -31,7 +32,7 @@ func stopAll(ctx context.Context, tree, node, kind string, meant func(File) bool
 			if asked[name] {
 				continue
 			}
-			if err := stop(filepath.Join(dir, name)); err != nil {
+			if err := stop(tree, filepath.Join(dir, name)); err != nil {
 				return len(asked), fmt.Errorf("stop %s: %w", name, err)
 			}
 			asked[name] = true
@@ -43,8 +44,8 @@ func stopAll(ctx context.Context, tree, node, kind string, meant func(File) bool
 }
 
 // atWork names the claimed tasks of a kind that have not ended.
-func atWork(dir, kind string, meant func(File) bool) (names []string, err error) {
-	all, err := scan(dir)
+func atWork(tree pvefs.Tree, dir, kind string, meant func(File) bool) (names []string, err error) {
+	all, err := scan(tree, dir)
 	for _, f := range all {
 		if f.UPID.Type != "" && f.Status == "" && f.Request.Type == kind && meant(f) {
 			names = append(names, f.Name)

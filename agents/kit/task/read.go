@@ -15,13 +15,13 @@ import (
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/upid"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Recent returns the tasks of a node that its directory tells of: those that run, and
 // those that ended lately. The last one begun comes first.
-func Recent(tree, node string) (all []File, err error) {
-	all, err = scan(filepath.Join(tree, Dir(node)))
+func Recent(tree pvefs.Tree, node string) (all []File, err error) {
+	all, err = scan(tree, Dir(node))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -58,8 +58,8 @@ func History(logs string) (all []File, err error) {
 }
 
 // Load returns the file of a task; it has no name if there is none any more.
-func Load(tree string, id upid.UPID) (File, error) {
-	text, err := treefile.ReadFile(filepath.Join(tree, Dir(id.Node), id.String()))
+func Load(tree pvefs.Tree, id upid.UPID) (File, error) {
+	text, err := tree.ReadFile(filepath.Join(Dir(id.Node), id.String()))
 	if errors.Is(err, fs.ErrNotExist) {
 		return File{}, nil
 	}
@@ -67,8 +67,8 @@ func Load(tree string, id upid.UPID) (File, error) {
 }
 
 // Stop asks for the end of a task of any node.
-func Stop(tree string, id upid.UPID) error {
-	return stop(filepath.Join(tree, Dir(id.Node), id.String()))
+func Stop(tree pvefs.Tree, id upid.UPID) error {
+	return stop(tree, filepath.Join(Dir(id.Node), id.String()))
 }
 
 // ReadLog returns the log of a task of this node.
@@ -79,13 +79,13 @@ func ReadLog(logs string, id upid.UPID) (string, error) {
 
 // ShownLog returns what another node shows of a log, and whether that is all there is
 // so far.
-func ShownLog(tree string, id upid.UPID) (lines []string, whole bool) {
+func ShownLog(tree pvefs.Tree, id upid.UPID) (lines []string, whole bool) {
 	t, err := readTale(tree, id.Node, id.String())
 	return t.lines, err == nil && t.first == 1
 }
 
 // Await waits for the end of a task of any node, and returns how it ended.
-func Await(ctx context.Context, tree string, id upid.UPID) (status string, err error) {
+func Await(ctx context.Context, tree pvefs.Tree, id upid.UPID) (status string, err error) {
 	for {
 		f, err := Load(tree, id)
 		switch {

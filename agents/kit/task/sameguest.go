@@ -85,7 +85,7 @@ func (a *Agent) refuseSuccessor(ctx context.Context, r Request, log *Log) error 
 	if len(log.guests) == 0 {
 		return nil
 	}
-	return a.retryWhileAway(ctx, func() error {
+	return a.TaskTree.Retry(ctx, func() error {
 		reason, err := a.whySavedForOtherGuest(log.upid, r, firstSave)
 		if reason != "" {
 			return errors.New(reason)

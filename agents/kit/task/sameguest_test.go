@@ -17,7 +17,7 @@ func (o *operator) createGuest(vmid uint32, id string) {
 		fmt.Sprintf("nodes/n1/qemu-server/%d.conf", vmid): "memory: 32\n",
 		inventoryfile.Path(vmid):                          `{"identity":{"guest":"` + id + `"}}`,
 	} {
-		path = filepath.Join(o.agent.Tree, path)
+		path = o.agent.Tree.Path(path)
 		o.must(os.MkdirAll(filepath.Dir(path), 0o755))
 		o.must(os.WriteFile(path, []byte(content), 0o600))
 	}

@@ -8,7 +8,7 @@ import (
 
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // finished caches the files of ended tasks, by directory and name. They do not change any
@@ -20,13 +20,13 @@ var finished struct {
 
 // scan returns the requests and tasks in a directory, ordered by name. It reads the file of an
 // ended task only once. The callers share the parameters and must not change them.
-func scan(dir string) ([]File, error) {
-	entries, err := treefile.ReadDir(dir)
+func scan(tree pvefs.Tree, dir string) ([]File, error) {
+	entries, err := tree.ReadDir(dir)
 	if err != nil {
 		return nil, err
 	}
 	finished.Lock()
-	known := finished.files[dir]
+	known := finished.files[tree.Path(dir)]
 	finished.Unlock()
 	all, ended := make([]File, 0, len(entries)), make(map[string]File, len(known))
 	for _, e := range entries {
@@ -35,7 +35,7 @@ func scan(dir string) ([]File, error) {
 			if e.IsDir() || layout.IsTemporary(e.Name()) || tasks.IsIgnored(e.Name()) {
 				continue
 			}
-			text, err := treefile.ReadFile(filepath.Join(dir, e.Name()))
+			text, err := tree.ReadFile(filepath.Join(dir, e.Name()))
 			if errors.Is(err, os.ErrNotExist) {
 				continue // renamed or removed meanwhile
 			}
@@ -53,6 +53,6 @@ func scan(dir string) ([]File, error) {
 	if finished.files == nil {
 		finished.files = map[string]map[string]File{}
 	}
-	finished.files[dir] = ended
+	finished.files[tree.Path(dir)] = ended
 	return all, nil
 }

@@ -10,23 +10,21 @@ import (
 
 	"etcpve/cfs/format/secret"
 	"etcpve/cfs/format/tasks"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // seal encrypts the secrets in the text of a request.
-func seal(tree, text string) (string, error) {
+func seal(tree pvefs.Tree, text string) (string, error) {
 	if !secret.InTask(text) {
 		return text, nil
 	}
-	path := filepath.Join(tree, secret.KeyFile)
-	key, err := treefile.ReadFile(path)
+	key, err := tree.ReadFile(secret.KeyFile)
 	if len(key) == 0 && (err == nil || errors.Is(err, os.ErrNotExist)) {
-		if err = treefile.MkdirAll(filepath.Dir(path), 0o700); err == nil {
-			err = draft.SaveOver(path, nil, secret.NewKey(), 0o600)
+		if err = tree.MkdirAll(filepath.Dir(secret.KeyFile)); err == nil {
+			err = tree.SaveOver(secret.KeyFile, nil, secret.NewKey())
 		}
-		if err == nil || errors.Is(err, draft.ErrChanged) { // another request created it first
-			key, err = treefile.ReadFile(path)
+		if err == nil || errors.Is(err, pvefs.ErrChanged) { // another request created it first
+			key, err = tree.ReadFile(secret.KeyFile)
 		}
 	}
 	if err != nil {
@@ -36,7 +34,7 @@ func seal(tree, text string) (string, error) {
 }
 
 // unseal returns a request with its secrets decrypted, and has the log mask them.
-func unseal(tree string, r Request, log *Log) (Request, error) {
+func unseal(tree pvefs.Tree, r Request, log *Log) (Request, error) {
 	sealed := r.Params
 	r.Params = maps.Clone(sealed)
 	for name, box := range sealed {
@@ -48,7 +46,7 @@ func unseal(tree string, r Request, log *Log) (Request, error) {
 		if strings.HasPrefix(key, "#") {
 			continue // a comment
 		}
-		keyFile, err := treefile.ReadFile(filepath.Join(tree, secret.KeyFile))
+		keyFile, err := tree.ReadFile(secret.KeyFile)
 		if err != nil {
 			return r, fmt.Errorf("%s: %w", key, err)
 		}

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"etcpve/agents/kit/reconcile"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // maxShown is how much of a log other nodes are shown, in bytes: the end of it.
@@ -25,7 +25,7 @@ func (a *Agent) show(f File, s *shown, status string) {
 		return
 	}
 	s.size = int64(len(log))
-	content, err := treefile.ReadFile(a.path(f.Name))
+	content, err := a.Tree.ReadFile(a.path(f.Name))
 	if err != nil {
 		return // away, or removed
 	}
@@ -80,8 +80,8 @@ type tale struct {
 }
 
 // readTale reads what another node shows of a task.
-func readTale(tree, node, name string) (t tale, err error) {
-	text, err := treefile.ReadFile(filepath.Join(tree, ".status", Dir(node), name))
+func readTale(tree pvefs.Tree, node, name string) (t tale, err error) {
+	text, err := tree.ReadFile(filepath.Join(".status", Dir(node), name))
 	for line := range strings.Lines(string(text)) {
 		key, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), ": ")
 		switch key {

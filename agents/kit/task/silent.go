@@ -8,9 +8,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/reconcile"
-	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/treefile"
 )
 
 // silentAfter is how long a node may not answer before its tasks are said to
@@ -54,11 +52,7 @@ func (a *Agent) watchNodes(ctx context.Context) {
 
 // members tells which nodes answer; none, if this is not a cluster with quorum.
 func (a *Agent) members() map[string]bool {
-	text, err := treefile.ReadFile(filepath.Join(a.Tree, ".members"))
-	if err != nil {
-		return nil
-	}
-	m, err := members.Parse(text)
+	m, err := view.Of(a.Tree).Members()
 	if err != nil || !m.Quorate {
 		return nil
 	}
@@ -70,24 +64,24 @@ func (a *Agent) members() map[string]bool {
 }
 
 func (a *Agent) isFirstNode() bool {
-	isFirst, _ := reconcile.IsFirstNode(view.Dir(a.Tree), a.Node, nil) // the next poll tries again
+	isFirst, _ := reconcile.IsFirstNode(view.Of(a.Tree), a.Node, nil) // the next poll tries again
 	return isFirst
 }
 
 // giveUpOn writes into the files of a silent node's tasks that their end is
 // unknown. Requests that it has not claimed wait for it.
 func (a *Agent) giveUpOn(node string) {
-	dir := filepath.Join(a.Tree, Dir(node))
-	entries, _ := treefile.ReadDir(dir) // gone, or tried again
+	dir := Dir(node)
+	entries, _ := a.Tree.ReadDir(dir) // gone, or tried again
 	for _, e := range entries {
 		path := filepath.Join(dir, e.Name())
-		text, err := treefile.ReadFile(path)
+		text, err := a.Tree.ReadFile(path)
 		f := parseFile(e.Name(), string(text))
 		if err != nil || f.UPID.Type == "" || f.Status != "" || strings.Contains(e.Name(), ".tmp.") {
 			continue
 		}
 		status := fmt.Sprintf("%snode '%s' does not answer", unknown, node)
-		if err := appendTo(path, fmt.Sprintf("status: %s\nendtime: %d\n", status, time.Now().Unix())); err != nil {
+		if err := appendTo(a.Tree, path, fmt.Sprintf("status: %s\nendtime: %d\n", status, time.Now().Unix())); err != nil {
 			a.Log.Warn("cannot update a task of an unreachable node", "node", node, "upid", e.Name(), "err", err)
 			continue
 		}

@@ -10,7 +10,8 @@ import (
 	"time"
 
 	"etcpve/cfs/format/upid"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
+	"etcpve/cfs/layout/statefile"
 	"etcpve/fixtures/await"
 	"etcpve/fixtures/mounted"
 )
@@ -31,11 +32,11 @@ func TestTaskOfASilentNodeHasAnUnknownEnd(t *testing.T) {
 				".members": threeNodes, Dir("n2") + "/" + lost.String(): "type: hang\nrequest: request-x\n", Dir("n2") + "/" + done.String(): "type: hang\nstatus: OK\n",
 				Dir("n2") + "/request-y": "type: hang\n",
 			} {
-				path = filepath.Join(o.Tree, path)
+				path = o.Tree.Path(path)
 				if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 					t.Fatal(err)
 				}
-				if err := draft.Save(path, []byte(text), 0o640); err != nil {
+				if err := statefile.WriteUnsynced(path, []byte(text), 0o640); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -45,7 +46,7 @@ func TestTaskOfASilentNodeHasAnUnknownEnd(t *testing.T) {
 			}
 			go a.watchNodes(t.Context())
 			read := func(name string) string {
-				text, _ := os.ReadFile(filepath.Join(o.Tree, Dir("n2"), name))
+				text, _ := os.ReadFile(o.Tree.Path(Dir("n2"), name))
 				return string(text)
 			}
 			time.Sleep(silentAfter - time.Second)
@@ -72,7 +73,7 @@ func TestTaskOfASilentNodeHasAnUnknownEnd(t *testing.T) {
 // no changes, and what it could not clean up is cleaned up before.
 func TestEndWaitsForTheTree(t *testing.T) {
 	o := newNode(t)
-	dir := filepath.Join(o.Tree, Dir("n1"))
+	dir := o.Tree.Path(Dir("n1"))
 	repaired := make(chan bool, 1)
 	o.Handlers["cut"] = func(_ context.Context, _ Request, _ *Log) error {
 		return os.Chmod(dir, 0o555) // as a tree without quorum looks
@@ -114,7 +115,7 @@ func TestEndWaitsForTheTree(t *testing.T) {
 // TestOtherNodesFollowTheLog by what is shown of it, also of a long one.
 func TestOtherNodesFollowTheLog(t *testing.T) {
 	o := newNode(t)
-	o.Tree = mounted.Node(t, "n1")
+	o.Tree = pvefs.At(mounted.Node(t, "n1"))
 	// The mount refuses unknown types of tasks.
 	o.Handlers["qmstart"] = func(_ context.Context, _ Request, log *Log) error { log.Printf("said hello"); return nil }
 	o.Handlers["qmstop"] = func(_ context.Context, _ Request, log *Log) error {

@@ -38,8 +38,7 @@ import (
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/upid"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // keepEnded is how long the file of a finished task stays, so that whoever
@@ -70,7 +69,8 @@ func Register(table, more map[string]Handler) {
 
 // Options say where tasks are asked for and who does them. All but LogDir are required.
 type Options struct {
-	Tree     string
+	Tree     pvefs.Tree
+	TaskTree pvefs.Tree // the waiting tree that the handlers use; by default, it waits for Tree
 	Node     string
 	LogDir   string // default upid.LogDir
 	Handlers map[string]Handler
@@ -114,6 +114,7 @@ func New(o Options) (*Agent, error) {
 	if o.LogDir == "" {
 		o.LogDir = upid.LogDir
 	}
+	o.TaskTree = cmp.Or(o.TaskTree, o.Tree.Waiting(context.Background(), pvefs.RestartTimeout))
 	self, err := host.Proc.Find(os.Getpid())
 	if err != nil {
 		return nil, fmt.Errorf("task: %w", err)
@@ -225,7 +226,7 @@ func (a *Agent) Observe(_ context.Context, key string, f File) (State, error) {
 	_, ended := a.ended[key]
 	s := State{Begun: a.seen[key], Ended: ended, delegated: a.delegated[key], Now: time.Now(), Written: time.Now()}
 	a.mu.Unlock()
-	if info, err := treefile.Stat(a.path(key)); err == nil && !f.unsaved {
+	if info, err := a.Tree.Stat(a.path(key)); err == nil && !f.unsaved {
 		s.Written = info.ModTime()
 	}
 	id, err := upid.Parse(key)
@@ -356,7 +357,7 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 	case Limit:
 		return a.limit(action.File)
 	case Forget:
-		return draft.IgnoreMissing(os.Remove(a.markPath(key)))
+		return pvefs.IgnoreMissing(os.Remove(a.markPath(key)))
 	case Begin:
 		if a.Workers.IsLong != nil && a.Workers.IsLong(action.File.Request) {
 			return a.delegate(ctx, action.File)
@@ -370,11 +371,11 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 		if a.isFinished(key) { // its worker has just ended
 			return nil
 		}
-		return draft.IgnoreMissing(appendTo(a.path(key), outcomeLines(action.File.Status, action.File.Ended)))
+		return pvefs.IgnoreMissing(appendTo(a.Tree, a.path(key), outcomeLines(action.File.Status, action.File.Ended)))
 	case Refuse:
 		return a.end(action.File, action.Reason)
 	}
-	if err := treefile.Remove(a.path(key)); err != nil && !os.IsNotExist(err) {
+	if err := a.Tree.Remove(a.path(key)); err != nil && !os.IsNotExist(err) {
 		return fmt.Errorf("task %s: %w", key, err)
 	}
 	a.hide(key)
@@ -413,7 +414,7 @@ func (a *Agent) claim(f File, from string) error {
 		if refusal := a.usage.admit(name, a.Node, f); refusal != "" {
 			return a.end(f, refusal)
 		}
-		err := treefile.RenameExclusive(a.path(from), a.path(name))
+		err := a.Tree.RenameExclusive(a.path(from), a.path(name))
 		if err != nil {
 			a.usage.update(name, File{})
 		}
@@ -427,6 +428,6 @@ func (a *Agent) claim(f File, from string) error {
 	}
 }
 
-func (a *Agent) path(name string) string { return filepath.Join(a.Tree, Dir(a.Node), name) }
+func (a *Agent) path(name string) string { return filepath.Join(Dir(a.Node), name) }
 
 var _ reconcile.Tracker[File, State] = (*Agent)(nil)

@@ -12,13 +12,13 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/cfs/format/upid"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // newNode runs an agent with a few handlers on a plain directory.
 func newNode(t *testing.T) Options {
 	t.Helper()
-	o := Options{Tree: t.TempDir(), Node: "n1", LogDir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Handlers: map[string]Handler{
+	o := Options{Tree: pvefs.At(t.TempDir()), Node: "n1", LogDir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Handlers: map[string]Handler{
 		"echo": func(_ context.Context, r Request, log *Log) error {
 			log.Printf("said %s", r.Params["text"])
 			return nil
@@ -27,7 +27,7 @@ func newNode(t *testing.T) Options {
 		"fail": func(context.Context, Request, *Log) error { return errors.New("vm 100: no") },
 		"hang": func(ctx context.Context, _ Request, _ *Log) error { <-ctx.Done(); return ctx.Err() },
 	}}
-	if err := os.MkdirAll(filepath.Join(o.Tree, Dir("n1")), 0o755); err != nil {
+	if err := os.MkdirAll(o.Tree.Path(Dir("n1")), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	return o
@@ -54,7 +54,7 @@ func begin(t *testing.T, o Options) (stop func()) {
 // files returns the tasks of the node.
 func files(t *testing.T, o Options) (all []File) {
 	t.Helper()
-	dir := filepath.Join(o.Tree, Dir("n1"))
+	dir := o.Tree.Path(Dir("n1"))
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		t.Fatal(err)
@@ -160,13 +160,13 @@ func TestInterruptedTaskIsNotRunAgain(t *testing.T) {
 	}
 	// One that an agent left without a trace, as after kill -9.
 	lost := upid.UPID{Node: "n1", PID: 1, PStart: 1, StartTime: 1, Type: "echo", User: "root@pam"}
-	path := filepath.Join(o.Tree, Dir("n1"), lost.String())
-	if err := draft.Save(path, []byte("type: echo\n"), 0o640); err != nil {
+	path := filepath.Join(Dir("n1"), lost.String())
+	if err := o.Tree.Save(path, []byte("type: echo\n")); err != nil {
 		t.Fatal(err)
 	}
 	defer begin(t, o)()
 	for deadline := time.Now().Add(patience); ; time.Sleep(time.Millisecond) {
-		text, _ := os.ReadFile(path)
+		text, _ := os.ReadFile(o.Tree.Path(path))
 		if f := parseFile(lost.String(), string(text)); f.Status == "interrupted: its agent ended" {
 			break
 		}
@@ -220,7 +220,7 @@ func awaitFile(t *testing.T, o Options, wanted func(File) bool) File {
 
 func TestRunningTaskCanBeStopped(t *testing.T) {
 	for name, end := range map[string]func(path string) error{
-		"stopped as asked":              stop,
+		"stopped as asked":              func(path string) error { return stop(pvefs.At(filepath.Dir(path)), filepath.Base(path)) },
 		"got timeout":                   func(path string) error { return appendLine(path, "time-limit: 1\n") },
 		"stopped: its file was removed": os.Remove,
 	} {
@@ -235,7 +235,7 @@ func TestRunningTaskCanBeStopped(t *testing.T) {
 				t.Fatalf("active says %q", index())
 			}
 		}
-		if err := end(filepath.Join(o.Tree, Dir("n1"), f.Name)); err != nil {
+		if err := end(o.Tree.Path(Dir("n1"), f.Name)); err != nil {
 			t.Fatal(err)
 		}
 		if err := <-asked; err == nil || err.Error() != name && err.Error() != "task hang: its file was removed" {
@@ -270,8 +270,8 @@ func TestLostTaskIsRepaired(t *testing.T) {
 		return nil
 	}}
 	lost := upid.UPID{Node: "n1", PID: 1, PStart: 1, StartTime: 1, Type: "echo", User: "root@pam"}
-	path := filepath.Join(o.Tree, Dir("n1"), lost.String())
-	if err := draft.Save(path, []byte("type: echo\nmade: a%25\n"), 0o640); err != nil {
+	path := filepath.Join(Dir("n1"), lost.String())
+	if err := o.Tree.Save(path, []byte("type: echo\nmade: a%25\n")); err != nil {
 		t.Fatal(err)
 	}
 	defer begin(t, o)()

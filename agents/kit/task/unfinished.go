@@ -7,17 +7,18 @@ import (
 
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/upid"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Unfinished returns the tasks of a node with a type and an id that have not ended.
-func Unfinished(tree, node, taskType, id string) ([]File, error) {
+func Unfinished(tree pvefs.Tree, node, taskType, id string) ([]File, error) {
 	all, err := Recent(tree, node)
 	return slices.DeleteFunc(all, func(f File) bool { return f.UPID.Type != taskType || f.UPID.ID != id || !f.IsUnfinished() }), err
 }
 
 // AwaitEarlier waits until the node's earlier tasks with the same type and id as the task called
 // name have ended, and so have been cleaned up after.
-func AwaitEarlier(ctx context.Context, tree, name string) error {
+func AwaitEarlier(ctx context.Context, tree pvefs.Tree, name string) error {
 	own, err := upid.Parse(name)
 	if err != nil {
 		return err

@@ -19,8 +19,7 @@ import (
 	"etcpve/cfs/format/rules/quota"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/upid"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Why a task ends before its work is done.
@@ -92,7 +91,7 @@ func (a *Agent) begin(ctx context.Context, f File) error {
 
 // needsRepair reports whether a task that has failed may not have been able to clean up.
 func (a *Agent) needsRepair(r Request, err error) bool {
-	couldNotSave := !a.writable() || treefile.IsDisconnected(err) || treefile.IsDueToQuorum(a.Tree, err) || IsTreeFull(a.Tree, err)
+	couldNotSave := !a.writable() || pvefs.IsDisconnected(err) || a.Tree.IsDueToQuorum(err) || IsTreeFull(a.Tree, err)
 	if couldNotSave || errors.Is(err, ErrUnfinished) || errors.Is(err, errPanic) {
 		return true
 	}
@@ -129,7 +128,7 @@ func (a *Agent) handle(ctx context.Context, r Request, log *Log) error {
 	if err := a.takeGuests(ctx, r, log); err != nil {
 		return err
 	}
-	return draft.For(a.Tree, r.User, func() error { return a.call(quota.For(ctx, a.Tree, r.User), a.Handlers[r.Type], r, log) })
+	return a.Tree.As(r.User, func() error { return a.call(quota.For(ctx, r.User), a.Handlers[r.Type], r, log) })
 }
 
 // call turns a panic of a handler into the failure of its task. The stack goes to the node's log.
@@ -179,12 +178,12 @@ func (a *Agent) record(ctx context.Context, f File) error {
 var errAway = errors.New("the cluster file system is unavailable or has no quorum")
 
 // IsTreeFull reports whether a failure is that of a save for which the cluster file system had no room.
-func IsTreeFull(tree string, err error) bool {
-	return errors.Is(err, unix.ENOSPC) && strings.Contains(err.Error(), tree+"/")
+func IsTreeFull(tree pvefs.Tree, err error) bool {
+	return errors.Is(err, unix.ENOSPC) && strings.Contains(err.Error(), tree.Dir()+"/")
 }
 
 // writable reports whether the node's task directory takes changes.
-func (a *Agent) writable() bool { return treefile.IsWritable(filepath.Join(a.Tree, Dir(a.Node))) }
+func (a *Agent) writable() bool { return a.Tree.IsWritable(Dir(a.Node)) }
 
 // watch ends a task that is to end.
 func (a *Agent) watch(ctx context.Context, f File, end context.CancelCauseFunc) {
@@ -199,7 +198,7 @@ func (a *Agent) watch(ctx context.Context, f File, end context.CancelCauseFunc) 
 		case <-poll.C:
 		}
 		a.show(f, &said, "")
-		text, err := treefile.ReadFile(a.path(f.Name))
+		text, err := a.Tree.ReadFile(a.path(f.Name))
 		now := parseFile(f.Name, string(text))
 		switch {
 		case os.IsNotExist(err) && a.present():
@@ -215,7 +214,7 @@ func (a *Agent) watch(ctx context.Context, f File, end context.CancelCauseFunc) 
 
 // present reports whether the directory of tasks can be seen.
 func (a *Agent) present() bool {
-	_, err := treefile.StatNow(filepath.Join(a.Tree, Dir(a.Node)))
+	_, err := a.Tree.Immediate().Stat(Dir(a.Node))
 	return err == nil
 }
 
@@ -255,7 +254,7 @@ func (a *Agent) tidy(ctx context.Context, f File) error {
 	defer log.file.Close()
 	a.tie(log, f.Name)
 	// What the task noted of its work is in its file.
-	text, err := treefile.ReadFile(a.path(f.Name))
+	text, err := a.Tree.ReadFile(a.path(f.Name))
 	if errors.Is(err, os.ErrNotExist) && a.present() { // removed to stop it
 		text, err = []byte(f.Request.String()), nil
 	}
@@ -274,30 +273,25 @@ func (a *Agent) tidy(ctx context.Context, f File) error {
 
 // keep sets parameters in the file of a task: of a key that is there more than
 // once, the last line counts.
-func (a *Agent) keep(name string, pairs ...string) error {
+func keep(tree pvefs.Tree, path string, pairs ...string) error {
 	var lines strings.Builder
 	for i := 0; i+1 < len(pairs); i += 2 {
 		lines.WriteString(tasks.Line(pairs[i], pairs[i+1]))
 	}
-	return treefile.Do(a.Tree, func() error { return appendTo(a.path(name), lines.String()) }) // a line may be there twice
+	return appendTo(tree, path, lines.String())
 }
 
 // appendTo adds lines to the file of a task. Others may do so at the same time,
 // on other nodes too: so the file is never written anew.
-func appendTo(path, lines string) error {
-	text, err := treefile.ReadFile(path)
+func appendTo(tree pvefs.Tree, path, lines string) error {
+	text, err := tree.ReadFile(path)
 	if err != nil {
 		return fmt.Errorf("task %s: %w", filepath.Base(path), err)
 	}
 	if len(text) > 0 && text[len(text)-1] != '\n' { // a request without an end of line
 		lines = "\n" + lines
 	}
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
-	if err != nil {
-		return fmt.Errorf("task %s: %w", filepath.Base(path), err)
-	}
-	_, err = f.WriteString(lines)
-	if err = errors.Join(err, f.Close()); err != nil {
+	if err := tree.Append(path, []byte(lines)); err != nil {
 		return fmt.Errorf("task %s: %w", filepath.Base(path), err)
 	}
 	return nil
@@ -309,7 +303,7 @@ func (a *Agent) end(f File, status string) error {
 	now := time.Now().Unix()
 	f.Status = status
 	a.usage.update(f.Name, f) // before the requester sees the end and asks for the next task
-	err := appendTo(a.path(f.Name), outcomeLines(status, now))
+	err := appendTo(a.Tree, a.path(f.Name), outcomeLines(status, now))
 	// One that was removed while it ran has nobody waiting for its outcome.
 	if err != nil && !(errors.Is(err, os.ErrNotExist) && a.present()) {
 		return err

@@ -15,7 +15,6 @@ import (
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/upid"
 	"etcpve/cfs/layout/statefile"
-	"etcpve/cfs/layout/treefile"
 )
 
 // Workers describe the processes in which long tasks run. Such a task goes on while the agent is
@@ -116,7 +115,7 @@ func (a *Agent) logLine(id upid.UPID, text string) {
 	}
 }
 
-// Work runs the task called name in this process, which has to exit when it returns.
+// Work runs the task called name in this process, which has to exit when it returns. The agent's tree should be a waiting one.
 func (a *Agent) Work(ctx context.Context, name string) error {
 	id, err := upid.Parse(name)
 	if err == nil {
@@ -138,7 +137,6 @@ func (a *Agent) Work(ctx context.Context, name string) error {
 		_ = debug.SetCrashOutput(log.file, debug.CrashOptions{}) // else the stack is only in the node's log
 		log.file.Close()
 	}
-	treefile.OutlastRestarts(ctx, a.Tree)
 	done := make(chan error, 1)
 	go func() { done <- a.runAndRecord(ctx, f) }()
 	if err = a.superviseSelf(id, done); err != nil {

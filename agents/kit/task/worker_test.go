@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/await"
 )
 
@@ -36,7 +37,7 @@ var errHung = errors.New("nas is not responding")
 // withWorkers describes a node whose tasks run in workers, unless they have the parameter inline.
 func withWorkers(dir string) Options {
 	repair := func(_ context.Context, _ Request, log *Log) error { log.Printf("repaired"); return nil }
-	return Options{Tree: dir, Node: "n1", LogDir: dir + "/logs", Log: slog.New(slog.DiscardHandler),
+	return Options{Tree: pvefs.At(dir), Node: "n1", LogDir: dir + "/logs", Log: slog.New(slog.DiscardHandler),
 		Workers: Workers{Argv: []string{os.Args[0], "work", dir}, Dir: dir + "/workers", MemoryLimit: 200 << 20,
 			Hung: func() error {
 				if _, err := os.Stat(dir + "/hung"); err == nil {
@@ -76,7 +77,7 @@ func withWorkers(dir string) Options {
 
 func newWorkerNode(t *testing.T) Options {
 	o := withWorkers(t.TempDir())
-	if err := os.MkdirAll(filepath.Join(o.Tree, Dir("n1")), 0o755); err != nil {
+	if err := os.MkdirAll(o.Tree.Path(Dir("n1")), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { // a worker outlives its agent, and still writes after it has recorded its result
@@ -131,7 +132,7 @@ func TestALongTaskOutlivesItsAgent(t *testing.T) {
 	if !Runs(o.LogDir, f.UPID) {
 		t.Error("the task is not listed as running")
 	}
-	if err := os.WriteFile(o.Tree+"/go", nil, 0o600); err != nil {
+	if err := os.WriteFile(o.Tree.Path("go"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	err := <-asked
@@ -149,7 +150,7 @@ func TestAStopAbandonsATaskWhoseStorageHangs(t *testing.T) {
 	asking := Asking{Tree: o.Tree, Node: "n1", LogDir: o.LogDir, Line: func(line string) {
 		log += line + "\n"
 		if line == "waiting" {
-			_ = os.WriteFile(o.Tree+"/hung", nil, 0o600)
+			_ = os.WriteFile(o.Tree.Path("hung"), nil, 0o600)
 		}
 		if all, _ := Recent(o.Tree, "n1"); strings.HasPrefix(line, "nas is not responding; ") {
 			_ = Stop(o.Tree, all[0].UPID)

@@ -9,6 +9,8 @@ import (
 	"net"
 	"testing"
 	"testing/iotest"
+
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A callCounter counts the calls that reach a socket.
@@ -23,7 +25,7 @@ func (c *callCounter) Write(p []byte) (int, error) {
 }
 
 func TestForwardDeliversAllInFewWrites(t *testing.T) {
-	tree, data := newTree(t, "n1", "n2"), make([]byte, 8<<20+3)
+	tree, data := pvefs.At(newTree(t, "n1", "n2")), make([]byte, 8<<20+3)
 	rand.Read(data)
 	arrived := make(chan []byte, 1)
 	address, _ := serve(t, tree, func(_ context.Context, c *Conn) {
@@ -50,7 +52,7 @@ func TestForwardDeliversAllInFewWrites(t *testing.T) {
 }
 
 func TestForwardFailsUnlessAllIsDelivered(t *testing.T) {
-	tree := newTree(t, "n1", "n2")
+	tree := pvefs.At(newTree(t, "n1", "n2"))
 	address, _ := serve(t, tree, func(_ context.Context, c *Conn) { _, _ = io.Copy(io.Discard, c.Reader(1<<20)) })
 	c, err := Node{tree, "n2"}.Dial(t.Context(), "n1", address)
 	must(t, err)

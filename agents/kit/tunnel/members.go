@@ -2,21 +2,18 @@ package tunnel
 
 import (
 	"fmt"
-	"path/filepath"
 
 	"etcpve/cfs/format/members"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Members are the nodes of the cluster as this one sees them.
 type Members struct{ members.Members }
 
 // ReadMembers reads .members of a tree.
-func ReadMembers(tree string) (m Members, err error) {
-	text, err := treefile.ReadFile(filepath.Join(tree, ".members"))
-	if err == nil {
-		m.Members, err = members.Parse(text)
-	}
+func ReadMembers(tree pvefs.Tree) (m Members, err error) {
+	m.Members, err = view.Of(tree).Members()
 	return m, err
 }
 

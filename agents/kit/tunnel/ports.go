@@ -42,7 +42,7 @@ func (n Node) addresses(network string) ([]string, error) {
 		return nil, err
 	}
 	ips := []string{first}
-	links, err := anylink.Addresses(view.Dir(n.Tree), n.Name)
+	links, err := anylink.Addresses(view.Of(n.Tree), n.Name)
 	if len(links) < 2 {
 		return ips, err
 	}

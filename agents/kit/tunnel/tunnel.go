@@ -7,6 +7,7 @@ package tunnel
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -21,23 +22,26 @@ import (
 	"time"
 
 	"etcpve/agents/kit/anylink"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // handshakeWait is how long the other end may take to say who it is.
 const handshakeWait = 20 * time.Second
 
 // A Node is one end: a node of the cluster, with the tree that names the others.
-type Node struct{ Tree, Name string }
+type Node struct {
+	Tree pvefs.Tree
+	Name string
+}
 
 // certificate is where the tree has the certificate of a node.
 func (n Node) certificate(name string) string {
-	return filepath.Join(n.Tree, "nodes", name, "pve-ssl.pem")
+	return filepath.Join("nodes", name, "pve-ssl.pem")
 }
 
 // config is the handshake of a node that expects a certain other one.
 func (n Node) config(peer string) (*tls.Config, error) {
-	authority, err := treefile.ReadFile(filepath.Join(n.Tree, "pve-root-ca.pem"))
+	authority, err := n.Tree.ReadFile("pve-root-ca.pem")
 	if err != nil {
 		return nil, err
 	}
@@ -45,11 +49,12 @@ func (n Node) config(peer string) (*tls.Config, error) {
 	if !pool.AppendCertsFromPEM(authority) {
 		return nil, errors.New("pve-root-ca.pem: the file contains no PEM-encoded certificate")
 	}
-	var own tls.Certificate
-	err = treefile.Do(n.Tree, func() (err error) {
-		own, err = tls.LoadX509KeyPair(n.certificate(n.Name), filepath.Join(n.Tree, "nodes", n.Name, "pve-ssl.key"))
-		return err
-	})
+	chain, e1 := n.Tree.ReadFile(n.certificate(n.Name))
+	key, e2 := n.Tree.ReadFile(filepath.Join("nodes", n.Name, "pve-ssl.key"))
+	if err := cmp.Or(e1, e2); err != nil {
+		return nil, err
+	}
+	own, err := tls.X509KeyPair(chain, key)
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +87,7 @@ func (n Node) expect(peer string, s tls.ConnectionState) error {
 	if name := nodeOf(s); name != peer {
 		return fmt.Errorf("the peer presented the certificate of node '%s', expected node '%s'", name, peer)
 	}
-	text, err := treefile.ReadFile(n.certificate(peer))
+	text, err := n.Tree.ReadFile(n.certificate(peer))
 	if err != nil {
 		return err
 	}

@@ -14,13 +14,13 @@ import (
 	"time"
 
 	"etcpve/cfs/join"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // newTree is a cluster of nodes on this machine, with certificates.
 func newTree(t *testing.T, nodes ...string) string {
 	t.Helper()
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	authority, err := join.NewAuthority(time.Now())
 	must(t, err)
 	cert, _, err := authority.PEM()
@@ -34,10 +34,10 @@ func newTree(t *testing.T, nodes ...string) string {
 		list = append(list, fmt.Sprintf(`"%s": {"id": %d, "online": 1, "ip": "127.0.0.1"}`, node, i+1))
 	}
 	write(t, tree, ".members", []byte(`{"nodename": "n1", "nodelist": {`+strings.Join(list, ",")+`, "off": {"online": 0, "ip": "127.0.0.9"}}}`))
-	return tree
+	return tree.Dir()
 }
 
-func certify(t *testing.T, authority *join.Authority, tree, node string) {
+func certify(t *testing.T, authority *join.Authority, tree pvefs.Tree, node string) {
 	t.Helper()
 	key, text, err := join.NewKey()
 	must(t, err)
@@ -54,14 +54,14 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func write(t *testing.T, tree, name string, content []byte) {
+func write(t *testing.T, tree pvefs.Tree, name string, content []byte) {
 	t.Helper()
-	must(t, os.MkdirAll(filepath.Dir(filepath.Join(tree, name)), 0o755))
-	must(t, draft.Save(filepath.Join(tree, name), content, 0o600))
+	must(t, os.MkdirAll(filepath.Dir(tree.Path(name)), 0o755))
+	must(t, tree.Save(name, content))
 }
 
 // serve listens for n2 on n1 and handles what comes until the test ends.
-func serve(t *testing.T, tree string, handle func(context.Context, *Conn)) (address string, refused chan error) {
+func serve(t *testing.T, tree pvefs.Tree, handle func(context.Context, *Conn)) (address string, refused chan error) {
 	t.Helper()
 	l, err := Node{tree, "n1"}.Listen("n2", "127.0.0.0/8")
 	must(t, err)
@@ -77,7 +77,7 @@ func serve(t *testing.T, tree string, handle func(context.Context, *Conn)) (addr
 }
 
 func TestOnlyTheExpectedNodeComesIn(t *testing.T) {
-	tree := newTree(t, "n1", "n2", "n3")
+	tree := pvefs.At(newTree(t, "n1", "n2", "n3"))
 	address, refused := serve(t, tree, func(_ context.Context, c *Conn) {
 		var text string
 		if c.Receive(&text) == nil {
@@ -108,17 +108,17 @@ func TestOnlyTheExpectedNodeComesIn(t *testing.T) {
 	}
 
 	stranger := newTree(t, "n1", "n2") // the same names under another authority
-	if err := talk(Node{stranger, "n2"}); err == nil {
+	if err := talk(Node{pvefs.At(stranger), "n2"}); err == nil {
 		t.Error("a node of another cluster came in")
 	}
 
 	// An old certificate of the node, as one has that was removed and came again.
-	old, err := os.ReadFile(filepath.Join(tree, "nodes/n3/pve-ssl.pem"))
+	old, err := os.ReadFile(tree.Path("nodes/n3/pve-ssl.pem"))
 	must(t, err)
 	other := t.TempDir()
-	must(t, os.CopyFS(other, os.DirFS(tree)))
+	must(t, os.CopyFS(other, tree))
 	write(t, tree, "nodes/n2/pve-ssl.pem", old)
-	if err := talk(Node{other, "n2"}); err == nil {
+	if err := talk(Node{pvefs.At(other), "n2"}); err == nil {
 		t.Error("a certificate that the cluster does not know came in")
 	}
 }
@@ -126,7 +126,7 @@ func TestOnlyTheExpectedNodeComesIn(t *testing.T) {
 // TestARenewedCertificateIsStillTheNodes: the listener shows the certificate with which it
 // was opened, and the tree has the next one for the same key.
 func TestARenewedCertificateIsStillTheNodes(t *testing.T) {
-	tree := newTree(t, "n1", "n2")
+	tree := pvefs.At(newTree(t, "n1", "n2"))
 	authority, err := join.NewAuthority(time.Now())
 	must(t, err)
 	root, _, err := authority.PEM()
@@ -135,7 +135,7 @@ func TestARenewedCertificateIsStillTheNodes(t *testing.T) {
 	certify(t, authority, tree, "n1")
 	certify(t, authority, tree, "n2")
 	address, _ := serve(t, tree, func(_ context.Context, c *Conn) { _ = c.Send("here") })
-	text, err := os.ReadFile(filepath.Join(tree, "nodes/n1/pve-ssl.pem"))
+	text, err := os.ReadFile(tree.Path("nodes/n1/pve-ssl.pem"))
 	must(t, err)
 	old, err := join.ParseCertificate(text)
 	must(t, err)
@@ -150,7 +150,7 @@ func TestARenewedCertificateIsStillTheNodes(t *testing.T) {
 }
 
 func TestTheOtherEndIsTheNodeThatWasMeant(t *testing.T) {
-	tree := newTree(t, "n1", "n2", "n3")
+	tree := pvefs.At(newTree(t, "n1", "n2", "n3"))
 	address, _ := serve(t, tree, func(context.Context, *Conn) {})
 	if _, err := (Node{tree, "n2"}).Dial(t.Context(), "n3", address); err == nil {
 		t.Error("n1 was taken for n3")
@@ -170,7 +170,7 @@ func TestStreamsEndAsTheirSenderMeant(t *testing.T) {
 		"too large": {int64(len(content)) - 1, func(_ *Conn, s *Sender) error { return s.Close() }, ErrTooLong},
 	} {
 		t.Run(name, func(t *testing.T) {
-			tree := newTree(t, "n1", "n2")
+			tree := pvefs.At(newTree(t, "n1", "n2"))
 			type result struct {
 				got []byte
 				err error
@@ -197,7 +197,7 @@ func TestStreamsEndAsTheirSenderMeant(t *testing.T) {
 }
 
 func TestStreamKeepsItsLimit(t *testing.T) {
-	tree := newTree(t, "n1", "n2")
+	tree := pvefs.At(newTree(t, "n1", "n2"))
 	address, _ := serve(t, tree, func(_ context.Context, c *Conn) { _, _ = io.Copy(io.Discard, c.Reader(1<<30)) })
 	conn, err := Node{tree, "n2"}.Dial(t.Context(), "n1", address)
 	must(t, err)
@@ -212,7 +212,7 @@ func TestStreamKeepsItsLimit(t *testing.T) {
 }
 
 func TestHoldEndsWithEitherEnd(t *testing.T) {
-	tree := newTree(t, "n1", "n2")
+	tree := pvefs.At(newTree(t, "n1", "n2"))
 	ended := make(chan error, 2)
 	address, _ := serve(t, tree, func(ctx context.Context, c *Conn) { ended <- c.Hold(ctx) })
 	conn, err := Node{tree, "n2"}.Dial(t.Context(), "n1", address)
@@ -230,7 +230,7 @@ func TestHoldEndsWithEitherEnd(t *testing.T) {
 }
 
 func TestJoinPassesBothDirectionsAndTheirEnd(t *testing.T) {
-	tree := newTree(t, "n1", "n2")
+	tree := pvefs.At(newTree(t, "n1", "n2"))
 	local, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
 	must(t, err)
 	defer local.Close()
@@ -263,7 +263,7 @@ func TestJoinPassesBothDirectionsAndTheirEnd(t *testing.T) {
 }
 
 func TestMembersAreOnlineOrNot(t *testing.T) {
-	m, err := ReadMembers(newTree(t, "n1", "n2"))
+	m, err := ReadMembers(pvefs.At(newTree(t, "n1", "n2")))
 	must(t, err)
 	for node, want := range map[string]string{"n2": "<nil>", "off": "node 'off' is not online", "other": "no such cluster node 'other'"} {
 		if got := fmt.Sprint(m.Online(node)); got != want {

@@ -12,14 +12,14 @@ import (
 	"slices"
 
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/txdir"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Put writes and removes files in the transaction, and creates the directories that they need.
 func (t *Transaction) Put(files map[string][]byte) error {
 	expect := t.expect
 	t.expect = nil
-	if err := cmp.Or(checkPaths(files), checkPaths(expect), compare(t.Dir, expect)); err != nil {
+	if err := cmp.Or(checkPaths(files), checkPaths(expect), compare(t.Tree.Tree, expect)); err != nil {
 		return err
 	}
 	// A file that is written back as it was read takes part in the check for conflicts.
@@ -28,12 +28,12 @@ func (t *Transaction) Put(files map[string][]byte) error {
 	maps.Copy(all, files)
 	for _, path := range slices.Sorted(maps.Keys(all)) {
 		read, isExpected := expect[path]
-		err := put(filepath.Join(t.Dir, path), all[path], isExpected && read == nil)
+		err := put(t.Tree.Path(path), all[path], isExpected && read == nil)
 		switch {
 		case errors.Is(err, fs.ErrExist), errors.Is(err, fs.ErrNotExist) && read != nil:
 			return fmt.Errorf("%s: %w", path, ErrConflict)
 		case err != nil && !errors.Is(err, fs.ErrNotExist):
-			return txdir.Explain(t.Dir, err)
+			return t.Tree.Explain(err)
 		}
 	}
 	return nil
@@ -69,16 +69,16 @@ func checkPaths(files map[string][]byte) error {
 	for path := range files {
 		dir, name := layout.Split(path)
 		if !fs.ValidPath(path) || dir == "" && name[0] == '.' || layout.IsTemporary(name) {
-			return &txdir.Error{Reasons: fmt.Sprintf("%q is not the path of a file in the tree", path), Causes: []error{ErrRefused}}
+			return &pvefs.TransactionError{Reasons: fmt.Sprintf("%q is not the path of a file in the tree", path), Causes: []error{ErrRefused}}
 		}
 	}
 	return nil
 }
 
 // compare returns an ErrConflict for each file that has not the expected content.
-func compare(dir string, expect map[string][]byte) (conflicts error) {
+func compare(dir pvefs.Tree, expect map[string][]byte) (conflicts error) {
 	for _, path := range slices.Sorted(maps.Keys(expect)) {
-		now, err := os.ReadFile(filepath.Join(dir, path))
+		now, err := dir.ReadFile(path)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

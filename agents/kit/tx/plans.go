@@ -3,13 +3,12 @@ package tx
 import (
 	"bufio"
 	"context"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"time"
 
 	"etcpve/agents/kit/wait"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/cfs/layout/txdir"
 )
 
@@ -20,12 +19,12 @@ type Planner func(ctx context.Context, files map[string][]byte) (string, error)
 const reopenDelay = time.Second
 
 // ServePlans answers the readers of .plan in this node's transactions until ctx ends.
-func ServePlans(ctx context.Context, tree string, plan Planner) {
+func ServePlans(ctx context.Context, tree pvefs.Tree, plan Planner) {
 	var work sync.WaitGroup
 	defer work.Wait()
 	for {
 		readRequests(ctx, tree, func(name, serial string) {
-			t := &Transaction{Dir: filepath.Join(tree, txdir.Dir, name)}
+			t := &Transaction{Tree: pvefs.Transaction{Tree: pvefs.At(tree.Path(txdir.Dir, name))}}
 			work.Go(func() { t.answer(ctx, serial, plan) })
 		})
 		if wait.Sleep(ctx, reopenDelay) != nil {
@@ -36,8 +35,8 @@ func ServePlans(ctx context.Context, tree string, plan Planner) {
 
 // readRequests returns when ctx or the mount ends. A read that waits comes back after a moment
 // with an empty line.
-func readRequests(ctx context.Context, tree string, take func(name, serial string)) {
-	f, err := os.Open(filepath.Join(tree, txdir.Dir, txdir.Requests))
+func readRequests(ctx context.Context, tree pvefs.Tree, take func(name, serial string)) {
+	f, err := tree.Open(txdir.Dir + "/" + txdir.Requests)
 	if err != nil {
 		return
 	}
@@ -59,5 +58,5 @@ func (t *Transaction) answer(ctx context.Context, serial string, plan Planner) {
 		text = "unknown: " + err.Error()
 	}
 	// This fails only if the reader has given up or the transaction has ended.
-	_ = os.WriteFile(filepath.Join(t.Dir, txdir.Answer(serial)), []byte(strings.TrimRight(text, "\n")+"\n"), 0o600)
+	_ = t.Tree.Write(txdir.Answer(serial), []byte(strings.TrimRight(text, "\n")+"\n"))
 }

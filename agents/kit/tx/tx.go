@@ -10,26 +10,24 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/cfs/layout/txdir"
 )
 
 // The causes of a failure that callers act on. The error's text has the reasons.
 var (
-	ErrConflict = txdir.ErrConflict
-	ErrRefused  = txdir.ErrRefused
+	ErrConflict = pvefs.ErrConflict
+	ErrRefused  = pvefs.ErrRefused
 )
 
 // Options describe a transaction. All may be left out.
 type Options struct {
 	Name    string        // default: a random one
-	Author  string        // one word; default: the user of draft.For
+	Author  string        // one word; default: the user of pvefs.Tree.As
 	Message string        // at most 4 KiB
 	Confirm time.Duration // the commit is rolled back unless it is confirmed within this time
 
@@ -48,14 +46,14 @@ type Result struct {
 
 // A Transaction is an open transaction.
 type Transaction struct {
-	Dir string // shows the tree with the changes, and can be edited like the tree
+	Tree pvefs.Transaction // shows the tree with the changes, and can be edited like the tree
 
 	expect map[string][]byte
 	ended  bool
 }
 
 // Commit changes files in one transaction.
-func Commit(ctx context.Context, tree string, files map[string][]byte, o Options) (Result, error) {
+func Commit(ctx context.Context, tree pvefs.Tree, files map[string][]byte, o Options) (Result, error) {
 	t, err := Open(tree, o)
 	if err != nil {
 		return Result{}, err
@@ -68,21 +66,21 @@ func Commit(ctx context.Context, tree string, files map[string][]byte, o Options
 }
 
 // Open begins a transaction. The caller ends it with Commit or Discard.
-func Open(tree string, o Options) (*Transaction, error) {
+func Open(tree pvefs.Tree, o Options) (*Transaction, error) {
 	settings := map[string]string{txdir.Author: o.Author, txdir.Message: o.Message, txdir.Method: o.Method}
 	if o.Confirm != 0 {
 		settings[txdir.Timeout] = o.Confirm.String()
 	}
-	dir, err := txdir.Begin(tree, o.Name, settings)
+	opened, err := tree.Begin(o.Name, settings)
 	if err != nil {
 		return nil, err
 	}
-	return &Transaction{Dir: dir, expect: o.Expect}, nil
+	return &Transaction{Tree: opened, expect: o.Expect}, nil
 }
 
 // Changes returns the files that a commit would change.
 func (t *Transaction) Changes() (map[string][]byte, error) {
-	list, err := os.ReadFile(filepath.Join(t.Dir, txdir.Changes))
+	list, err := t.Tree.ReadFile(txdir.Changes)
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +90,7 @@ func (t *Transaction) Changes() (map[string][]byte, error) {
 		if files[path] = nil; kind == "D" {
 			continue
 		}
-		if files[path], err = os.ReadFile(filepath.Join(t.Dir, path)); err != nil {
+		if files[path], err = t.Tree.ReadFile(path); err != nil {
 			return nil, err
 		}
 	}
@@ -101,45 +99,47 @@ func (t *Transaction) Changes() (map[string][]byte, error) {
 
 // Check returns an ErrRefused if a commit would fail now.
 func (t *Transaction) Check() error {
-	reasons, err := os.ReadFile(filepath.Join(t.Dir, txdir.Check))
+	reasons, err := t.Tree.ReadFile(txdir.Check)
 	if err == nil && len(reasons) > 0 {
-		err = &txdir.Error{Reasons: strings.TrimSpace(string(reasons)), Causes: []error{ErrRefused}}
+		err = &pvefs.TransactionError{Reasons: strings.TrimSpace(string(reasons)), Causes: []error{ErrRefused}}
 	}
 	return err
 }
 
 // Commit applies all changes or none. After an error the transaction is still open.
 func (t *Transaction) Commit() (Result, error) {
-	index, err := txdir.Apply(t.Dir)
+	index, err := t.Tree.Commit()
 	if err != nil {
 		return Result{}, err
 	}
 	t.ended = true
-	return Result{Name: filepath.Base(t.Dir), Index: index}, nil
+	return Result{Name: t.Tree.Name(), Index: index}, nil
 }
 
 // Discard ends a transaction that was not committed. If that fails, the transaction expires later.
 func (t *Transaction) Discard() {
 	if !t.ended {
 		t.ended = true
-		txdir.Discard(t.Dir)
+		t.Tree.Discard()
 	}
 }
 
 // Confirm keeps a transaction that was committed with a confirmation time. The error is
 // fs.ErrNotExist if none of that name is pending.
-func Confirm(tree, name string) error { return endPending(tree, name, txdir.ConfirmEnding) }
+func Confirm(tree pvefs.Tree, name string) error { return endPending(tree, name, txdir.ConfirmEnding) }
 
 // RollBack reverts a pending transaction at once.
-func RollBack(tree, name string) error { return endPending(tree, name, txdir.RollbackEnding) }
+func RollBack(tree pvefs.Tree, name string) error {
+	return endPending(tree, name, txdir.RollbackEnding)
+}
 
-func endPending(tree, name, ending string) error {
+func endPending(tree pvefs.Tree, name, ending string) error {
 	err := error(fs.ErrNotExist)
-	if path := filepath.Join(tree, txdir.Dir, name); txdir.IsName(name) {
-		err = treefile.Rename(path+txdir.PendingEnding, path+ending)
+	if path := filepath.Join(txdir.Dir, name); txdir.IsName(name) {
+		err = tree.Rename(path+txdir.PendingEnding, path+ending)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		return &txdir.Error{Reasons: fmt.Sprintf("no transaction '%s' is waiting for confirmation", name), Causes: []error{err}}
+		return &pvefs.TransactionError{Reasons: fmt.Sprintf("no transaction '%s' is waiting for confirmation", name), Causes: []error{err}}
 	}
-	return draft.Explain(err)
+	return pvefs.Explain(err)
 }

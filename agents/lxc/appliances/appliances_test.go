@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method/methodtest"
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/plugins/storage/dir"
 )
 
@@ -58,9 +59,9 @@ func source(t *testing.T) string {
 
 func node(t *testing.T, sources string) (Store, storage.Catalog, string) {
 	t.Helper()
-	tree, to := t.TempDir(), t.TempDir()
-	write(t, tree+"/"+File, sources)
-	write(t, tree+"/storage.cfg", "dir: local\n\tpath "+to+"\n\tcontent vztmpl\n")
+	tree, to := pvefs.At(t.TempDir()), t.TempDir()
+	write(t, tree.Path(File), sources)
+	write(t, tree.Path("storage.cfg"), "dir: local\n\tpath "+to+"\n\tcontent vztmpl\n")
 	c := storage.Catalog{Tree: tree, Node: "n1", Run: host.System{}, Locks: t.TempDir(), Plugins: map[string]storage.Plugin{"dir": dir.Plugin{Run: host.System{}}}}
 	return Store{Tree: tree, Dir: t.TempDir()}, c, to + "/template/cache/small_1-1_amd64.tar.gz"
 }

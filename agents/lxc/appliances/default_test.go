@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"etcpve/cfs/layout/pvefs"
+
 	"github.com/ProtonMail/go-crypto/openpgp"
 	"github.com/ProtonMail/go-crypto/openpgp/packet"
 )
@@ -57,7 +59,7 @@ func TestTheDefaultSourceIsContactedOnlyOnRequest(t *testing.T) {
 	if err := s.Update(t.Context(), t.Logf); err == nil || !strings.Contains(err.Error(), "no source of templates") {
 		t.Errorf("with an empty %s: got %v, want no source", File, err)
 	}
-	if err := os.Remove(filepath.Join(s.Tree, File)); err != nil {
+	if err := os.Remove(s.Tree.Path(File)); err != nil {
 		t.Fatal(err)
 	}
 	if all, err := s.List(); err != nil || len(all) > 0 || requests.Load() > 0 {
@@ -80,7 +82,7 @@ func TestTheDefaultSourceIsContactedOnlyOnRequest(t *testing.T) {
 
 func TestEditingTheSourcesBeginsWithTheDefault(t *testing.T) {
 	own, preset := source(t), Default{At: "http://127.0.0.1:1", KeysURL: "/keys.gpg"}
-	added, removed := Store{Tree: t.TempDir(), Default: preset}, Store{Tree: t.TempDir(), Default: preset}
+	added, removed := Store{Tree: pvefs.At(t.TempDir()), Default: preset}, Store{Tree: pvefs.At(t.TempDir()), Default: preset}
 	if err := errors.Join(added.addSource(t.Context(), own), removed.removeSource(t.Context(), preset.At)); err != nil {
 		t.Fatal(err)
 	}

@@ -18,8 +18,7 @@ import (
 	"strings"
 
 	"etcpve/cfs/format/aplinfo"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // An Appliance is a template that can be downloaded.
@@ -100,8 +99,8 @@ func paragraphs(text string) (all []map[string]string) {
 
 // A Store is what this node knows of the sources.
 type Store struct {
-	Tree string // the cluster file system
-	Dir  string // for indexes that were read; default /var/lib/pve-manager/apl-info
+	Tree pvefs.Tree // the cluster file system
+	Dir  string     // for indexes that were read; default /var/lib/pve-manager/apl-info
 
 	Default Default // may be empty
 }
@@ -114,7 +113,7 @@ type Source = aplinfo.Source
 
 // Sources reads the list: a line each, with the file of the keys behind the place.
 func (s Store) Sources() (all []Source, err error) {
-	text, err := treefile.ReadFile(filepath.Join(s.Tree, File))
+	text, err := s.Tree.ReadFile(File)
 	if errors.Is(err, os.ErrNotExist) {
 		return s.Default.sources(), nil
 	}
@@ -126,9 +125,8 @@ func (s Store) Sources() (all []Source, err error) {
 
 // editSources changes the list. A new list begins with the default source, which would otherwise vanish.
 func (s Store) editSources(ctx context.Context, change func(text string) (string, error)) error {
-	path := filepath.Join(s.Tree, File)
-	return draft.Edit(ctx, path, 0o640, func(text string) (string, error) {
-		if _, err := treefile.Stat(path); errors.Is(err, os.ErrNotExist) {
+	return s.Tree.Edit(ctx, File, func(text string) (string, error) {
+		if _, err := s.Tree.Stat(File); errors.Is(err, os.ErrNotExist) {
 			text = s.Default.text()
 		}
 		return change(text)
@@ -175,7 +173,7 @@ func (s Store) Advice() string {
 		return "the list of templates is empty: run 'pveam update'"
 	}
 	return fmt.Sprintf("there is no source of templates: add a directory, or a URL and its signing key, to %s and run 'pveam update'. "+
-		"'man pveam' has the line for Proxmox's templates", filepath.Join(s.Tree, File))
+		"'man pveam' has the line for Proxmox's templates", s.Tree.Path(File))
 }
 
 // kept is where the index of a source is once it was read.

@@ -89,8 +89,8 @@ func TestShortNamesMeanTheNewestTemplate(t *testing.T) {
 
 func TestThereIsNoSourceUntilOneIsAdded(t *testing.T) {
 	tree := resttest.NewTree(t)
-	fetchtest.Mirror(t, tree.Dir) // a request to any server fails the test
-	s, dir := Store{Tree: tree.Dir, Dir: t.TempDir()}, t.TempDir()
+	fetchtest.Mirror(t, tree.Mount) // a request to any server fails the test
+	s, dir := Store{Tree: tree.Mount, Dir: t.TempDir()}, t.TempDir()
 	if got := contentOf(t, s, "debian/13"); !strings.Contains(got, "no source of templates") {
 		t.Errorf("got %q, want the advice to add a source", got)
 	}
@@ -117,7 +117,7 @@ func TestSourcesAreListedAndRemoved(t *testing.T) {
 	tree := resttest.NewTree(t)
 	tree.Put(File, "# our own\n/mirorr/\n/mirror/aplinfo.dat /keys.gpg # signed\n")
 	const at, denied = " /etcpve/template-sources", `null,"message":"Permission check failed`
-	tree.Serve(Store{Tree: tree.Dir}.Methods(storage.Catalog{}, "")).WantInPerson([][3]string{
+	tree.Serve(Store{Tree: tree.Mount}.Methods(storage.Catalog{}, "")).WantInPerson([][3]string{
 		{"GET" + at, `[{"location":"/mirorr"},{"location":"/mirror/aplinfo.dat","signers":"/keys.gpg"}]}`, denied},
 		{"DELETE" + at + "?location=/mirorr", `null}`, denied},
 		{"DELETE" + at + "?location=/mirorr", `null,"message":"/mirorr is not a source`, ""},

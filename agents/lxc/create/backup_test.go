@@ -52,7 +52,7 @@ func TestComesBackFromADatastore(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	storages, err := os.OpenFile(filepath.Join(s.At.Tree, "storage.cfg"), os.O_APPEND|os.O_WRONLY, 0)
+	storages, err := os.OpenFile(s.At.Tree.Path("storage.cfg"), os.O_APPEND|os.O_WRONLY, 0)
 	if err == nil {
 		_, err = storages.WriteString("\ndatastore: depot\n\tpath " + store + "\n\tcontent backup\n")
 		storages.Close()

@@ -18,6 +18,7 @@ import (
 	"etcpve/agents/lxc/node"
 	"etcpve/agents/storage"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/mounted"
 	"etcpve/plugins/storage/dir"
 )
@@ -39,12 +40,12 @@ func newScene(t *testing.T) scene {
 			t.Skip(err)
 		}
 	}
-	tree, run, store := mounted.Node(t, "n1"), t.TempDir(), t.TempDir()
+	tree, run, store := pvefs.At(mounted.Node(t, "n1")), t.TempDir(), t.TempDir()
 	if err := os.Mkdir(filepath.Join(run, "lock"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	text := "dir: local\n\tpath " + store + "\n\tcontent rootdir,vztmpl,backup,images\n"
-	if err := os.WriteFile(filepath.Join(tree, "storage.cfg"), []byte(text), 0o644); err != nil {
+	if err := os.WriteFile(tree.Path("storage.cfg"), []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	s := scene{T: t, store: store, template: filepath.Join(store, "template/cache/busybox-1_amd64.tar.gz")}
@@ -74,7 +75,7 @@ func (s scene) ask(vmid string, params map[string]string) error {
 }
 
 func (s scene) config(vmid string) string {
-	text, err := os.ReadFile(filepath.Join(s.At.Tree, "nodes/n1/lxc", vmid+".conf"))
+	text, err := os.ReadFile(s.At.Tree.Path("nodes/n1/lxc", vmid+".conf"))
 	if err != nil {
 		s.Error(err)
 	}
@@ -145,7 +146,7 @@ func TestNothingIsLeftOfAFailure(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "not a tar archive") {
 		t.Errorf("%v", err)
 	}
-	if _, err := os.Stat(filepath.Join(s.At.Tree, "nodes/n1/lxc/103.conf")); !os.IsNotExist(err) {
+	if _, err := os.Stat(s.At.Tree.Path("nodes/n1/lxc/103.conf")); !os.IsNotExist(err) {
 		t.Errorf("the configuration is left: %v", err)
 	}
 	if left, _ := filepath.Glob(filepath.Join(s.store, "images/103/*")); len(left) != 0 {

@@ -34,7 +34,7 @@ func TestCreatesFromANamedTemplate(t *testing.T) {
 	t.Cleanup(server.Close)
 	const entry = "Package: box-%d-default\nVersion: 1\nType: lxc\nOS: alpine\nArchitecture: %s\nLocation: %s/box.tar.gz\nsha512sum: %x\n\n"
 	index := fmt.Sprintf(entry, 1, runtime.GOARCH, server.URL, sha512.Sum512(archive)) + fmt.Sprintf(entry, 2, runtime.GOARCH, server.URL, sha512.Sum512(nil))
-	for path, text := range map[string]string{filepath.Join(source, "aplinfo.dat"): index, filepath.Join(s.At.Tree, "aplinfo.cfg"): source} {
+	for path, text := range map[string]string{filepath.Join(source, "aplinfo.dat"): index, s.At.Tree.Path("aplinfo.cfg"): source} {
 		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -46,7 +46,7 @@ func TestCreatesFromANamedTemplate(t *testing.T) {
 		t.Fatal(err)
 	}
 	await.Equal(t, "the file during the download", func() string {
-		text, _ := os.ReadFile(filepath.Join(s.At.Tree, "nodes/n1/lxc/101.conf"))
+		text, _ := os.ReadFile(s.At.Tree.Path("nodes/n1/lxc/101.conf"))
 		return string(text)
 	}, "lock: create\n")
 	close(proceed)
@@ -63,7 +63,7 @@ func TestCreatesFromANamedTemplate(t *testing.T) {
 			t.Errorf("%s: got %v, want %s", name, err, want)
 		}
 		volumes, _ := filepath.Glob(filepath.Join(s.store, "images/102/*"))
-		if _, err := os.Stat(filepath.Join(s.At.Tree, "nodes/n1/lxc/102.conf")); err == nil || volumes != nil {
+		if _, err := os.Stat(s.At.Tree.Path("nodes/n1/lxc/102.conf")); err == nil || volumes != nil {
 			t.Errorf("%s: the container's file or its volumes %v were left", name, volumes)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 func TestARestoreThatDoesNotFitIsRefusedOrDeletesFirst(t *testing.T) {
 	dir := storagetest.Ext4(t, 32)
 	s := newScene(t)
-	storagetest.Sh(t, `printf '\ndir: tight\n\tpath %s\n\tcontent rootdir\n' >>'%s/storage.cfg'`, dir, s.At.Tree)
+	storagetest.Sh(t, `printf '\ndir: tight\n\tpath %s\n\tcontent rootdir\n' >>'%s/storage.cfg'`, dir, s.At.Tree.Dir())
 	if err := s.ask("105", map[string]string{"ostemplate": s.template, "rootfs": "tight:0", "mp0": "tight:0,mp=/media,backup=1"}); err != nil {
 		t.Fatal(err)
 	}

@@ -4,9 +4,9 @@ import (
 	"os"
 	"strconv"
 
-	"golang.org/x/sys/unix"
+	"etcpve/cfs/layout/pvefs"
 
-	"etcpve/cfs/layout/draft"
+	"golang.org/x/sys/unix"
 )
 
 // In calls do with the directory of a path and the last name in it, for system calls
@@ -25,7 +25,7 @@ func (r *Root) Clear(name string) error {
 	err := r.In(name, func(dir int, last string) error {
 		return os.RemoveAll("/proc/self/fd/" + strconv.Itoa(dir) + "/" + last)
 	})
-	return draft.IgnoreMissing(err)
+	return pvefs.IgnoreMissing(err)
 }
 
 // Path returns where a program of the node finds the directory that a path leads to.

@@ -9,9 +9,9 @@ import (
 	"path"
 	"strings"
 
-	"golang.org/x/sys/unix"
+	"etcpve/cfs/layout/pvefs"
 
-	"etcpve/cfs/layout/draft"
+	"golang.org/x/sys/unix"
 )
 
 // Write puts a regular file with this text at a path. A file that is there keeps
@@ -101,7 +101,7 @@ func (r *Root) PutLink(target, name string) error {
 		err = unix.Renameat(dir, fresh, dir, last)
 	}
 	if err != nil {
-		return errors.Join(&fs.PathError{Op: "symlink", Path: name, Err: err}, draft.IgnoreMissing(unix.Unlinkat(dir, fresh, 0)))
+		return errors.Join(&fs.PathError{Op: "symlink", Path: name, Err: err}, pvefs.IgnoreMissing(unix.Unlinkat(dir, fresh, 0)))
 	}
 	return nil
 }
@@ -110,10 +110,10 @@ func (r *Root) PutLink(target, name string) error {
 func (r *Root) Remove(name string) error {
 	dir, last, err := r.parent(name)
 	if err != nil {
-		return draft.IgnoreMissing(err)
+		return pvefs.IgnoreMissing(err)
 	}
 	defer unix.Close(dir)
-	if err := draft.IgnoreMissing(unix.Unlinkat(dir, last, 0)); err != nil {
+	if err := pvefs.IgnoreMissing(unix.Unlinkat(dir, last, 0)); err != nil {
 		return &fs.PathError{Op: "remove", Path: name, Err: err}
 	}
 	return nil

@@ -13,8 +13,8 @@ import (
 	"etcpve/agents/lxc/cgroup"
 	"etcpve/agents/lxc/loop"
 	"etcpve/cfs/format/guest"
-	"etcpve/cfs/layout/draft"
 	"etcpve/cfs/layout/mounttable"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // ByContainer reports whether any process of a container on this node has a mount of an image file,
@@ -22,7 +22,7 @@ import (
 func ByContainer(vmid uint32, source string) (bool, error) {
 	devices, dir, err := locate(source)
 	if err != nil || len(devices) == 0 {
-		return false, draft.IgnoreMissing(err)
+		return false, pvefs.IgnoreMissing(err)
 	}
 	isPart := func(e mounttable.Mount) bool {
 		return slices.Contains(devices, e.Device()) && guest.Covers(dir, e.Root)

@@ -30,10 +30,9 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/statefile"
-	"etcpve/cfs/layout/treefile"
 )
 
-// A Node is one node's containers. All fields but Patience and Program are required.
+// A Node is one node's containers. All fields but Program are required.
 type Node struct {
 	conf.Files
 	RunDir  string // of the node's containers
@@ -183,7 +182,7 @@ func (n Node) ShutdownForMove(ctx context.Context, j job.Job) error {
 }
 
 func (n Node) power(ctx context.Context, vmid uint32, s power.State) error {
-	return n.Patiently(ctx, func() error { return power.Write(n.Tree, vmid, s) })
+	return n.Tree.Retry(ctx, func() error { return power.Write(n.Tree, vmid, s) })
 }
 
 // statusPoll is how often a container that is waited for is looked at.
@@ -200,7 +199,7 @@ func (n Node) await(ctx context.Context, vmid uint32, since time.Time, limit tim
 
 // over reports whether a container that was started has ended already, as it had little to do.
 func (n Node) over(vmid uint32) bool {
-	text, err := treefile.ReadFile(power.Path(n.Tree, vmid))
+	text, err := n.Tree.ReadFile(power.Path(vmid))
 	return n.Returns(vmid) || err == nil && format.PowerState(string(text)) == string(power.Stopped)
 }
 
@@ -227,7 +226,7 @@ func (n Node) Stop(ctx context.Context, vmid uint32, say func(format string, arg
 			}
 		}
 	}
-	if err := n.Patiently(ctx, func() error { return power.WriteIfConfigured(n.Tree, vmid, power.Stopped) }); err != nil || !alive {
+	if err := n.Tree.Retry(ctx, func() error { return power.WriteIfConfigured(n.Tree, vmid, power.Stopped) }); err != nil || !alive {
 		return err
 	}
 	for _, p := range []host.Process{r.Init, r.Holder} {

@@ -29,6 +29,7 @@ import (
 
 	oci "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/system"
 )
 
@@ -136,8 +137,8 @@ func TestPullsFromDockersRegistry(t *testing.T) {
 		"changed manifest":    {forge("created", "CREATED") + "/demo/app@" + digest, "{}", "", "mismatched digest"},
 		"changed layer":       {forge("hello", "HELLO") + "/demo/app:1", "{}", "", "mismatched digest"},
 	} {
-		tree := t.TempDir()
-		shell(t, tree, fmt.Sprintf("mkdir priv; echo '%s' >%s; echo '%s' >%s", c.logins, loginsFile, c.mirrors, mirrorsFile))
+		tree := pvefs.At(t.TempDir())
+		shell(t, tree.Dir(), fmt.Sprintf("mkdir priv; echo '%s' >%s; echo '%s' >%s", c.logins, loginsFile, c.mirrors, mirrorsFile))
 		got := fmt.Sprint(pullAndUnpack(t.Context(), t, tree, c.image))
 		if c.want == "" && got != "<nil>" || !strings.Contains(got, c.want) || strings.Contains(got, "secret") {
 			t.Errorf("%s: %s, want %q", name, got, c.want)
@@ -148,7 +149,7 @@ func TestPullsFromDockersRegistry(t *testing.T) {
 	}
 }
 
-func pullAndUnpack(ctx context.Context, t *testing.T, tree, image string) error {
+func pullAndUnpack(ctx context.Context, t *testing.T, tree pvefs.Tree, image string) error {
 	f, err := PullFile(ctx, tree, Scheme+image)
 	if err != nil {
 		return err

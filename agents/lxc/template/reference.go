@@ -8,14 +8,13 @@ import (
 	"io/fs"
 	"net/netip"
 	"net/url"
-	"path/filepath"
 	"strings"
 
 	"oras.land/oras-go/v2/registry"
 	"oras.land/oras-go/v2/registry/remote/auth"
 	"oras.land/oras-go/v2/registry/remote/credentials"
 
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Scheme begins the name of an image that a registry has: docker://HOST/NAME:TAG.
@@ -51,8 +50,8 @@ func parseReference(name string) (registry.Reference, error) {
 }
 
 // readMirrors returns the mirrors of a registry. A line of the file has a registry, then its mirrors.
-func readMirrors(tree, host string) (mirrors []*url.URL, err error) {
-	text, err := treefile.ReadFile(filepath.Join(tree, mirrorsFile))
+func readMirrors(tree pvefs.Tree, host string) (mirrors []*url.URL, err error) {
+	text, err := tree.ReadFile(mirrorsFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -89,9 +88,9 @@ func parseEndpoint(text string) (*url.URL, error) {
 }
 
 // logins looks up the cluster's login for a registry. It never runs a credential helper.
-func logins(tree string) auth.CredentialFunc {
+func logins(tree pvefs.Tree) auth.CredentialFunc {
 	return func(ctx context.Context, host string) (login auth.Credential, err error) {
-		store, err := credentials.NewFileStore(filepath.Join(tree, loginsFile))
+		store, err := credentials.NewFileStore(tree.Path(loginsFile))
 		names := []string{host}
 		if host == "registry-1.docker.io" {
 			names = append(names, dockerHub, "index.docker.io") // as podman and docker call it

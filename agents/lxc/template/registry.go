@@ -24,6 +24,7 @@ import (
 
 	"etcpve/agents/kit/proxy"
 	"etcpve/agents/kit/spill"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Registry is where an image is pulled from.
@@ -33,7 +34,7 @@ type Registry struct {
 }
 
 // Find reads the name of an image, and looks up the mirrors of its registry.
-func Find(tree, name string) (*Registry, error) {
+func Find(tree pvefs.Tree, name string) (*Registry, error) {
 	ref, err := parseReference(name)
 	if err != nil {
 		return nil, err
@@ -234,7 +235,7 @@ func (r *Registry) Tags(ctx context.Context) (tags []string, err error) {
 }
 
 // PullFile pulls an image into a file that goes when it is closed.
-func PullFile(ctx context.Context, tree, name string) (*os.File, error) {
+func PullFile(ctx context.Context, tree pvefs.Tree, name string) (*os.File, error) {
 	r, err := Find(tree, name)
 	if err != nil {
 		return nil, err

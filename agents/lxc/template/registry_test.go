@@ -12,6 +12,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"etcpve/cfs/layout/pvefs"
 )
 
 // tokenRegistry serves an image, to whoever has fetched a token.
@@ -58,14 +60,14 @@ func tokenRegistry(t *testing.T, archive []byte) string {
 func TestPullsFromARegistry(t *testing.T) {
 	layer := packed(t, tar.Header{Name: "app", Linkname: "hello"})
 	name := tokenRegistry(t, image(t, `{"architecture":"`+runtime.GOARCH+`","config":{"Entrypoint":["/app"]}}`, layer, layer))
-	r, err := Find(t.TempDir(), strings.TrimSuffix(name, ":"))
+	r, err := Find(pvefs.At(t.TempDir()), strings.TrimSuffix(name, ":"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if tags, err := r.Tags(t.Context()); strings.Join(tags, " ") != "1.0 latest" || err != nil {
 		t.Errorf("tags: %q, %v", tags, err)
 	}
-	f, err := PullFile(t.Context(), t.TempDir(), name+"1.0")
+	f, err := PullFile(t.Context(), pvefs.At(t.TempDir()), name+"1.0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +87,7 @@ func TestPullsFromARegistry(t *testing.T) {
 	if text, err := os.ReadFile(filepath.Join(dir, "app")); err != nil || string(text) != "hello" {
 		t.Errorf("app = %q, %v", text, err)
 	}
-	if _, err := PullFile(t.Context(), t.TempDir(), name+"2.0"); err == nil || !strings.Contains(err.Error(), "404") {
+	if _, err := PullFile(t.Context(), pvefs.At(t.TempDir()), name+"2.0"); err == nil || !strings.Contains(err.Error(), "404") {
 		t.Errorf("an image that is not there: %v", err)
 	}
 }

@@ -27,8 +27,9 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/storagetest"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/await"
+	"etcpve/fixtures/mounted"
 	"etcpve/fixtures/programs"
 	"etcpve/fixtures/vmids"
 	"etcpve/plugins/storage/dir"
@@ -60,8 +61,8 @@ func newPlace(t *testing.T) testNode {
 	if err := os.Chmod(filepath.Dir(root), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	tree, run := filepath.Join(root, "tree"), filepath.Join(root, "run")
-	for _, path := range []string{"tree/nodes/n1/lxc", "tree/nodes/n1/tasks", "tree/power", "tree/.status", "tree/firewall", "run", "lock", "here", "there"} {
+	tree, run := pvefs.At(mounted.Node(t, "n1")), filepath.Join(root, "run")
+	for _, path := range []string{"run", "lock", "here", "there"} {
 		if err := os.MkdirAll(filepath.Join(root, path), 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -70,7 +71,7 @@ func newPlace(t *testing.T) testNode {
 	for _, id := range []string{"here", "there"} {
 		text += "dir: " + id + "\n\tpath " + filepath.Join(root, id) + "\n\tcontent rootdir,images,vztmpl\n\n"
 	}
-	if err := os.WriteFile(filepath.Join(tree, "storage.cfg"), []byte(text), 0o644); err != nil {
+	if err := os.WriteFile(tree.Path("storage.cfg"), []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	p := testNode{TB: t, root: root, first: vmids.Reserve(t)}
@@ -226,10 +227,10 @@ func TestContainersReachEachOther(t *testing.T) {
 // share their blocks, and goes back and forth while it runs.
 func TestSnapshotsOfAContainerInAFile(t *testing.T) {
 	p := newPlace(t)
-	file := filepath.Join(p.Tree, "storage.cfg")
-	text, err := os.ReadFile(file)
+	file := "storage.cfg"
+	text, err := os.ReadFile(p.Tree.Path(file))
 	if err == nil {
-		err = draft.Save(file, append(text, "dir: btrfs\n\tpath "+storagetest.Btrfs(t)+"\n\tcontent rootdir,images\n"...), 0o644)
+		err = p.Tree.Save(file, append(text, "dir: btrfs\n\tpath "+storagetest.Btrfs(t)+"\n\tcontent rootdir,images\n"...))
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -270,14 +271,14 @@ func TestARootThatIsADirectoryIsNotPassedOver(t *testing.T) {
 		if what == "vztemplate" {
 			before, _, _ = strings.Cut(text, "\n[")
 		}
-		file := filepath.Join(p.Tree, p.Path(p.first))
-		if err := draft.Save(file, []byte(before), 0o640); err != nil {
+		file := p.Path(p.first)
+		if err := p.Tree.Save(file, []byte(before)); err != nil {
 			t.Fatal(err)
 		}
 		if err, want := p.ask(what, 0, params), "rootfs '"+dir+"' is a path on the node"; err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %s", what, err, want)
 		}
-		if after, _ := os.ReadFile(file); string(after) != before {
+		if after, _ := os.ReadFile(p.Tree.Path(file)); string(after) != before {
 			t.Errorf("%s: the configuration is %q, want %q", what, after, before)
 		}
 	}
@@ -313,10 +314,10 @@ func TestAMountedVolumeIsKeptAfterAnEditorDeletedItsLine(t *testing.T) {
 	p.do("vzconfig", 0, map[string]string{"delete": "mp0,mp1"})
 	await.Equal(t, "the volumes in effect", func() int { all, _ := p.Devices(t.Context(), p.first); return len(all) }, 1)
 	volumes := []string{p.config(0, "unused0"), p.config(0, "unused1")}
-	file := filepath.Join(p.Tree, p.Path(p.first))
-	text, err := os.ReadFile(file)
+	file := p.Path(p.first)
+	text, err := os.ReadFile(p.Tree.Path(file))
 	if err == nil {
-		err = draft.Save(file, regexp.MustCompile(`(?m)^unused.*\n`).ReplaceAll(text, nil), 0o640)
+		err = p.Tree.Save(file, regexp.MustCompile(`(?m)^unused.*\n`).ReplaceAll(text, nil))
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -98,7 +98,7 @@ func (c *cluster) step(node string) bool {
 		c.done = append(c.done, node+": "+a.Text)
 		c.perform(c.nodes[node], a)
 	}
-	record, err := maintenance.ParseRecord(node, string(a.New.Encode()))
+	record, err := maintenance.RecordFile(node).Parse(a.New.Encode())
 	if c.records[node] = record; err != nil {
 		c.Fatal(err)
 	}

@@ -299,7 +299,7 @@ func (a *Agent) Apply(ctx context.Context, _ string, action Action) error {
 
 // isSaved reports whether the tree still has a text.
 func (n Node) isSaved(text string) bool {
-	saved, err := view.Dir(n.Tree).Text(n.Path())
+	saved, err := view.Of(n.Tree).Text(n.Path())
 	return err == nil && saved == text
 }
 

@@ -14,7 +14,8 @@ import (
 	"time"
 
 	"etcpve/cfs/format/interfaces"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
+	"etcpve/cfs/layout/statefile"
 	"etcpve/fixtures/long"
 	"etcpve/fixtures/mounted"
 )
@@ -45,8 +46,8 @@ func newMachine(t *testing.T) machine {
 	if os.Getenv(isolatedVariable) == "" {
 		t.Skip("a network namespace needs root")
 	}
-	m := machine{t, Node{Tree: t.TempDir(), Name: "n1", Root: t.TempDir(), StateDir: t.TempDir(), RunDir: t.TempDir(), LinksDir: t.TempDir(), Log: slog.New(slog.DiscardHandler)}}
-	m.must(os.MkdirAll(m.Tree+"/nodes/n1", 0o755))
+	m := machine{t, Node{Tree: pvefs.At(t.TempDir()), Name: "n1", Root: t.TempDir(), StateDir: t.TempDir(), RunDir: t.TempDir(), LinksDir: t.TempDir(), Log: slog.New(slog.DiscardHandler)}}
+	m.must(os.MkdirAll(m.Tree.Path("nodes/n1"), 0o755))
 	m.reboot()
 	m.sh("ip address add 192.0.2.1/24 dev eth0; ip link set eth0 up")
 	return m
@@ -81,11 +82,11 @@ func (m machine) reboot() {
 
 func (m machine) write(path, text string) {
 	m.Helper()
-	m.must(errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), draft.Save(path, []byte(text), 0o644)))
+	m.must(errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), statefile.WriteUnsynced(path, []byte(text), 0o644)))
 }
 
 func (m machine) apply(text string) error {
-	m.write(filepath.Join(m.Tree, m.Path()), text)
+	m.write(m.Tree.Path(m.Path()), text)
 	return m.ApplyNow(m.Context(), text, m.Logf)
 }
 
@@ -102,7 +103,7 @@ func TestARebootRollsAnUnconfirmedChangeBack(t *testing.T) {
 	m := newMachine(t)
 	m.must(m.apply(bridged))
 	next := strings.Replace(bridged, "192.0.2.1", "192.0.2.9", 1)
-	m.write(filepath.Join(m.Tree, m.Path()), next)
+	m.write(m.Tree.Path(m.Path()), next)
 	m.must(m.withState(t.Context(), func(s *state) error {
 		return m.begin(t.Context(), s, Version{Text: next}, Wanted{Timeout: time.Minute})
 	}))
@@ -211,8 +212,8 @@ func TestInterfacesOfOtherManagersAreLeftAlone(t *testing.T) {
 
 func TestAPinnedNameFollowsTheCard(t *testing.T) {
 	m := newMachine(t)
-	m.Tree = mounted.Dir(t, "n1") // pinning is a transaction
-	m.must(os.MkdirAll(m.Tree+"/nodes/n1", 0o755))
+	m.Tree = pvefs.At(mounted.Dir(t, "n1")) // pinning is a transaction
+	m.must(os.MkdirAll(m.Tree.Path("nodes/n1"), 0o755))
 	m.must(m.apply(bridged))
 	pins, err := m.Pin(t.Context(), Pinning{Prefix: "nic"})
 	if got, want := fmt.Sprint(pins, err), "[{eth0 nic0 02:00:00:00:00:01}] <nil>"; got != want {

@@ -19,16 +19,18 @@ import (
 	"etcpve/agents/network/reach"
 	"etcpve/cfs/format/hostfiles"
 	"etcpve/cfs/format/interfaces"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Node is the network of the local machine.
 type Node struct {
-	Tree, Name string
-	Root       string // has the machine's etc, run and usr
-	StateDir   string // survives a reboot
-	RunDir     string // does not
-	LinksDir   string // of the engine, shared with the SDN
-	Log        *slog.Logger
+	Tree     pvefs.Tree
+	Name     string
+	Root     string // has the machine's etc, run and usr
+	StateDir string // survives a reboot
+	RunDir   string // does not
+	LinksDir string // of the engine, shared with the SDN
+	Log      *slog.Logger
 
 	// Guard is a command that calls RunGuard in a process of its own. Without it, only a
 	// running agent or task rolls back.

@@ -155,7 +155,7 @@ type Pin struct{ From, To, MAC string }
 
 // Pin adds cards to nic-names and renames them in the node's interfaces, in one transaction.
 func (n Node) Pin(ctx context.Context, p Pinning) ([]Pin, error) {
-	tree, path := view.Dir(n.Tree), hostfiles.Path(n.Name, hostfiles.NICNames)
+	tree, path := view.Of(n.Tree), hostfiles.Path(n.Name, hostfiles.NICNames)
 	list, e1 := tree.Text(path)
 	text, e2 := n.Current()
 	all, e3 := ListLinks()

@@ -85,7 +85,7 @@ func (n Node) Reload(ctx context.Context, logf func(format string, a ...any)) er
 			return err
 		}
 		if !n.awaitWritableTree(ctx) {
-			logf("%s is in effect; to save it in %s, run this command again when the node has quorum", n.LocalFile(), n.Tree)
+			logf("%s is in effect; to save it in %s, run this command again when the node has quorum", n.LocalFile(), n.Tree.Dir())
 			return nil
 		}
 	}
@@ -102,7 +102,7 @@ func (n Node) Reload(ctx context.Context, logf func(format string, a ...any)) er
 
 // textToReload returns the local file if it was edited or has never been replaced, and else the tree's file.
 func (n Node) textToReload(logf func(format string, a ...any)) (string, error) {
-	w, invalid := n.wanted(view.Dir(n.Tree))
+	w, invalid := n.wanted(view.Of(n.Tree))
 	s, e1 := n.load()
 	local, e2 := n.readLocal()
 	if err := errors.Join(e1, e2); err != nil {
@@ -120,13 +120,13 @@ func (n Node) textToReload(logf func(format string, a ...any)) (string, error) {
 }
 
 func (n Node) isTreeWritable() bool {
-	m, err := view.Dir(n.Tree).Members()
+	m, err := view.Of(n.Tree).Members()
 	return err == nil && (m.Quorate || !m.Cluster)
 }
 
 // awaitWritableTree waits only for a tree that is mounted.
 func (n Node) awaitWritableTree(ctx context.Context) bool {
-	if _, err := view.Dir(n.Tree).Members(); err != nil {
+	if _, err := view.Of(n.Tree).Members(); err != nil {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, rejoinTimeout)
@@ -146,7 +146,7 @@ func (n Node) applyLocal(ctx context.Context, logf func(format string, a ...any)
 		return err
 	}
 	v.IsLocal = true
-	tree := view.Dir(n.Tree)
+	tree := view.Of(n.Tree)
 	w, _ := n.wanted(tree)                         // without a tree, the rules of a trial are the defaults
 	w.Timeout, _ = reach.ReadTimeout(tree, n.Name) // likewise
 	began := time.Now()

@@ -3,20 +3,19 @@ package hostnet
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 )
 
 func (m machine) setQuorum(quorate string) {
-	m.write(filepath.Join(m.Tree, ".members"), `{"nodename":"n1","cluster":{"name":"c","quorate":`+quorate+`},"nodelist":{"n1":{"online":1}}}`)
+	m.write(m.Tree.Path(".members"), `{"nodename":"n1","cluster":{"name":"c","quorate":`+quorate+`},"nodelist":{"n1":{"online":1}}}`)
 }
 
 func (m machine) reload() error { return m.Reload(m.Context(), m.Logf) }
 
 func TestReloadSavesAndAppliesAHandEdit(t *testing.T) {
 	m := newMachine(t)
-	m.write(filepath.Join(m.Tree, ".members"), `{"nodename":"n1"}`)
+	m.write(m.Tree.Path(".members"), `{"nodename":"n1"}`)
 	m.sh("ip route add default via 192.0.2.254")
 	const good = "auto vmbr0\niface vmbr0 inet static\n\taddress 192.0.2.1/24\n\tgateway 192.0.2.254\n\tbridge-ports eth0\n" // eth0 has no stanza
 	m.write(m.LocalFile(), good)
@@ -33,7 +32,7 @@ func TestReloadSavesAndAppliesAHandEdit(t *testing.T) {
 	m.wantError(m.reload(), "bridge-port")
 	m.sh("ip link show eth0 | grep -q 'master vmbr0'")
 
-	m.write(filepath.Join(m.Tree, "nodes/n1/config"), "network-timeout: 1\nnetwork-confirm: manual\n")
+	m.write(m.Tree.Path("nodes/n1/config"), "network-timeout: 1\nnetwork-confirm: manual\n")
 	m.write(m.LocalFile(), good+"\taddress 10.9.0.1/24\n")
 	m.wantError(m.reload(), "the network change was rolled back")
 	m.wantAddresses("vmbr0 192.0.2.1/24")

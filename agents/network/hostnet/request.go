@@ -6,19 +6,18 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"time"
 
 	"etcpve/agents/network/reach"
 	"etcpve/cfs/format/interfaces"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Current returns the text that the API shows and edits: the tree's, unless that was rolled back or
 // the local file was edited since.
 func (n Node) Current() (string, error) {
-	w, _ := n.wanted(view.Dir(n.Tree)) // a file with errors can be corrected through the API
+	w, _ := n.wanted(view.Of(n.Tree)) // a file with errors can be corrected through the API
 	s, e1 := n.load()
 	local, e2 := n.readLocal()
 	switch state := statusOf(w, s, local).State; {
@@ -46,7 +45,7 @@ func (n Node) Save(origin, text string) (saved string, err error) {
 	if err := n.checkKeepsAddress(text); err != nil {
 		return text, err
 	}
-	return text, draft.Explain(draft.Save(filepath.Join(n.Tree, n.Path()), []byte(text), 0o640))
+	return text, pvefs.Explain(n.Tree.Save(n.Path(), []byte(text)))
 }
 
 // checkKeepsAddress refuses a text that the agent would refuse because it leaves the node no address.
@@ -77,7 +76,7 @@ func (n Node) Adopt(ctx context.Context) error {
 		_, err = n.Save(n.LocalFile(), local.Text)
 		return err
 	}
-	w, err := n.wanted(view.Dir(n.Tree))
+	w, err := n.wanted(view.Of(n.Tree))
 	if err != nil {
 		return err
 	}
@@ -106,7 +105,7 @@ var ErrIncomplete = errors.New("a part of the configuration could not be applied
 // ApplyNow applies the text that the caller has saved in the tree, unless it was rolled back: a
 // client that has lost its connection repeats its request. It returns when the change is confirmed or rolled back, and needs no running agent.
 func (n Node) ApplyNow(ctx context.Context, text string, logf func(format string, a ...any)) error {
-	w, err := n.wanted(view.Dir(n.Tree))
+	w, err := n.wanted(view.Of(n.Tree))
 	if err != nil {
 		return err
 	}
@@ -114,7 +113,7 @@ func (n Node) ApplyNow(ctx context.Context, text string, logf func(format string
 	for isBegun := false; !isBegun; {
 		err := n.withState(ctx, func(s *state) error {
 			if !n.isSaved(text) || string(w.Content) != text {
-				return fmt.Errorf("%s: %w", n.Path(), draft.ErrChanged)
+				return fmt.Errorf("%s: %w", n.Path(), pvefs.ErrChanged)
 			}
 			v = w.version(*s)
 			if isBegun = s.Trial == nil || s.isTrying(v); s.Trial != nil {
@@ -139,7 +138,7 @@ func (n Node) ApplyNow(ctx context.Context, text string, logf func(format string
 	case s.rejects(v):
 		return fmt.Errorf("the network change was rolled back: %s", s.Rejected.Reason)
 	case !v.is(s.Good):
-		return fmt.Errorf("%s: %w", n.Path(), draft.ErrChanged)
+		return fmt.Errorf("%s: %w", n.Path(), pvefs.ErrChanged)
 	case len(s.Problems) > 0:
 		return fmt.Errorf("%w: %w", ErrIncomplete, joined(s.Problems))
 	}

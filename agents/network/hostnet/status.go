@@ -57,7 +57,7 @@ func statusOf(w Wanted, s state, local Version) Status {
 
 // Status needs no quorum and no running agent.
 func (n Node) Status() (Status, error) {
-	w, invalid := n.wanted(view.Dir(n.Tree))
+	w, invalid := n.wanted(view.Of(n.Tree))
 	s, e1 := n.load()
 	local, e2 := n.readLocal()
 	status := statusOf(w, s, local)

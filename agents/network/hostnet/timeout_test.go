@@ -7,12 +7,13 @@ import (
 
 	"etcpve/agents/ha"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestARollbackComesBeforeTheWatchdog(t *testing.T) {
 	n := Node{Name: "n1"}
 	for lease := ha.MinLease; lease <= ha.DefaultLease; lease++ {
-		w, err := n.wanted(view.Dir(t.TempDir()).With(map[string][]byte{
+		w, err := n.wanted(view.Of(pvefs.At(t.TempDir())).With(map[string][]byte{
 			n.Path():           []byte("auto vmbr0\niface vmbr0 inet manual\n"),
 			"ha/resources.cfg": []byte("vm: 100\n"),
 			"datacenter.cfg":   fmt.Appendf(nil, "ha-lease: %d\n", lease),

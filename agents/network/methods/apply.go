@@ -131,7 +131,7 @@ func (d domain) base() string {
 }
 
 func (d domain) treeText() ([]byte, error) {
-	content, err := os.ReadFile(filepath.Join(d.Host.Tree, d.Host.Path()))
+	content, err := d.Host.Tree.ReadFile(d.Host.Path())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

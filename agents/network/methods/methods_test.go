@@ -46,7 +46,7 @@ source /etc/network/interfaces.d/*
 `
 
 func options(t *testing.T, tree *resttest.Tree) Options {
-	return Options{Host: hostnet.Node{Tree: tree.Dir, Name: "n1", Root: tree.Dir, StateDir: t.TempDir(), RunDir: t.TempDir()}, Run: host.System{},
+	return Options{Host: hostnet.Node{Tree: tree.Mount, Name: "n1", Root: tree.Mount.Dir(), StateDir: t.TempDir(), RunDir: t.TempDir()}, Run: host.System{},
 		FilterRules: func(context.Context) hostnet.RuleCounts { return nil },
 		Links: func() ([]hostnet.Link, error) {
 			return []hostnet.Link{{Name: "lo"}, {Name: "eth0", Link: interfaces.Link{Hardware: true, Active: true}},
@@ -72,7 +72,7 @@ func TestChangesWait(t *testing.T) {
 		{"PUT /nodes/n1/network/vmbr1 type=bridge&autostart=1&bridge_ports=eth1&cidr6=fd00::1/64&delete=comments", `null}`, ""},
 		{"PUT /nodes/n1/network/vmbr7 type=bridge", `null,"message":"Parameter verification failed.\n","errors":{"iface":"interface does not exist"}`, ""},
 		{"GET /nodes/n1/network/vmbr1", `{"address6":"fd00::1","autostart":1,"bridge_fd":"0","bridge_ports":"eth1","bridge_stp":"off","cidr6":"fd00::1/64","families":["inet6"]`, ""},
-		{"GET /nodes/n1/network?type=bond", `[],"changes":"--- ` + tree.Dir + `/etc/network/interfaces\n+++ `, ""},
+		{"GET /nodes/n1/network?type=bond", `[],"changes":"--- ` + tree.Mount.Dir() + `/etc/network/interfaces\n+++ `, ""},
 	})
 	if got := tree.Read("etc/network/interfaces"); got != before {
 		t.Errorf("changed before it is applied:\n%s", got)

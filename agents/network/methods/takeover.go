@@ -111,7 +111,7 @@ func (d domain) filesNaming(name string) (files []string) {
 		}
 	}
 	for _, path := range []string{layout.HostFirewallPath(d.Host.Name), layout.ClusterFirewall} {
-		if mentions(os.DirFS(d.Host.Tree), path) {
+		if mentions(d.Host.Tree, path) {
 			files = append(files, path)
 		}
 	}

@@ -122,7 +122,7 @@ func (d domain) pin(ctx context.Context, c *method.Call) (any, error) {
 func (d domain) warnOfOldName(c *method.Call, pin hostnet.Pin) {
 	node := d.Host.Name
 	for _, path := range []string{d.Host.Path(), layout.HostFirewallPath(node), layout.ClusterFirewall, "nodes/" + node + "/config", "sdn/controllers.cfg", "sdn/fabrics.cfg"} {
-		text, _ := view.Dir(d.Host.Tree).Text(path) // only a hint is lost
+		text, _ := view.Of(d.Host.Tree).Text(path) // only a hint is lost
 		if slices.Contains(interfaces.List(strings.NewReplacer("\r", " ", "\n", " ", "=", " ", ".", " ").Replace(text)), pin.From) {
 			c.Warnf("%s still mentions %s, which is named %s after the next boot", path, pin.From, pin.To)
 		}

@@ -13,19 +13,19 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 
 	"etcpve/cfs/format/members"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Options say where to find out who talks to the node.
 type Options struct {
-	Tree string // for .members
-	SSH  string // the directory of sshd_config
+	Tree pvefs.Tree // for .members
+	SSH  string     // the directory of sshd_config
 	API  Clients
 }
 
@@ -110,10 +110,7 @@ func Survey(ctx context.Context, o Options) (b Baseline, err error) {
 
 // members is unknown while the cluster file system is not mounted, which says nothing about the network.
 func (o Options) members() (m members.Members, known bool) {
-	content, err := os.ReadFile(filepath.Join(o.Tree, ".members"))
-	if err == nil {
-		m, err = members.Parse(content)
-	}
+	m, err := view.Of(o.Tree).Members()
 	return m, err == nil
 }
 

@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"slices"
 
 	"golang.org/x/crypto/acme"
@@ -20,7 +19,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/schema"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // accountBits is the length of an account's key, which is RSA: Proxmox VE reads no other.
@@ -41,17 +40,17 @@ type account struct {
 // A binding says to the authority whose customer the account is.
 type binding struct{ ID, Key string }
 
-func (a *account) save(path string) error {
+func (a *account) save(tree pvefs.Tree, path string) error {
 	text, err := json.MarshalIndent(a, "", "   ")
 	if err != nil {
 		return err
 	}
-	return draft.Save(path, append(text, '\n'), 0o600)
+	return tree.Save(path, append(text, '\n'))
 }
 
 // account reads an account.
 func (d domain) account(name string) (*account, error) {
-	text, err := os.ReadFile(d.path(name))
+	text, err := d.Tree.ReadFile(d.path(name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("ACME account '%s' does not exist", name)
 	}
@@ -67,7 +66,7 @@ func (d domain) account(name string) (*account, error) {
 
 // asked is the account that a parameter names.
 func (d domain) asked(name string) (*account, error) {
-	if _, err := os.Stat(d.path(name)); errors.Is(err, fs.ErrNotExist) {
+	if _, err := d.Tree.Stat(d.path(name)); errors.Is(err, fs.ErrNotExist) {
 		return nil, method.BadParameter(map[string]string{"name": fmt.Sprintf("ACME account config file '%s' does not exist.", name)})
 	}
 	return d.account(name)
@@ -75,7 +74,7 @@ func (d domain) asked(name string) (*account, error) {
 
 // accounts lists the accounts by name. Others that lie there have a name which is none.
 func (d domain) accounts() ([]string, error) {
-	entries, err := os.ReadDir(d.path(""))
+	entries, err := d.Tree.ReadDir(d.path(""))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -147,11 +146,11 @@ func (d domain) register(ctx context.Context, r task.Request, log *task.Log) err
 		a.Location, a.Binding = is.URI, nil
 		a.Key = string(pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)}))
 		log.Printf("registered as %s", a.Location)
-		return a.save(d.path(name))
+		return a.save(d.Tree, d.path(name))
 	})
 	if err != nil {
 		if a, e := d.account(name); e == nil && a.Location == "" {
-			err = errors.Join(err, os.Remove(d.path(name)))
+			err = errors.Join(err, d.Tree.Remove(d.path(name)))
 		}
 	}
 	return err
@@ -178,7 +177,7 @@ func (d domain) change(ctx context.Context, name string, do func(context.Context
 		if err := do(ctx, c, a); err != nil {
 			return err
 		}
-		return a.save(d.path(name))
+		return a.save(d.Tree, d.path(name))
 	})
 }
 
@@ -214,9 +213,9 @@ func (d domain) deactivate(ctx context.Context, r task.Request, log *task.Log) e
 	}
 	for i := 0; ; i++ {
 		aside := d.path(fmt.Sprintf("_deactivated_%s_%d", name, i))
-		if _, err := os.Stat(aside); errors.Is(err, fs.ErrNotExist) {
-			log.Printf("keeping the account's file as %s", aside)
-			return os.Rename(d.path(name), aside)
+		if _, err := d.Tree.Stat(aside); errors.Is(err, fs.ErrNotExist) {
+			log.Printf("keeping the account's file as %s", d.Tree.Path(aside))
+			return d.Tree.Rename(d.path(name), aside)
 		}
 	}
 }

@@ -20,13 +20,14 @@ import (
 	"etcpve/agents/kit/notification"
 	"etcpve/agents/kit/proxy"
 	"etcpve/agents/kit/task"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Options say where the work is done.
 type Options struct {
-	Tree string // the cluster file system
-	Node string // the local node
-	Logs string // of tasks
+	Tree pvefs.Tree // the cluster file system
+	Node string     // the local node
+	Logs string     // of tasks
 	Run  Runner
 
 	// Use does what a verb and a path mean: certificates are installed and removed so.
@@ -74,7 +75,7 @@ func Tasks(o Options) map[string]task.Handler {
 }
 
 // path is the place of an account, or of the plugins.
-func (d domain) path(name string) string { return filepath.Join(d.Tree, "priv/acme", name) }
+func (d domain) path(name string) string { return filepath.Join("priv/acme", name) }
 
 func (d domain) root() string { return cmp.Or(d.Root, "/") }
 

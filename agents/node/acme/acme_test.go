@@ -148,12 +148,12 @@ type rig struct {
 func newRig(t *testing.T, port int) *rig {
 	t.Helper()
 	tree := resttest.NewTree(t)
-	o := Options{Tree: tree.Dir, Node: "n1", Logs: t.TempDir(), Run: host.System{}, Listen: fmt.Sprintf("127.0.0.1:%d", port)}
-	others := nodemethods.Table(nodemethods.Options{Tree: tree.Dir, Node: "n1", Logs: o.Logs})
+	o := Options{Tree: tree.Mount, Node: "n1", Logs: t.TempDir(), Run: host.System{}, Listen: fmt.Sprintf("127.0.0.1:%d", port)}
+	others := nodemethods.Table(nodemethods.Options{Tree: tree.Mount, Node: "n1", Logs: o.Logs})
 	o.Use = func(ctx context.Context, verb, path string, c *method.Call) (any, error) {
 		return method.Use(ctx, others, verb, path, c)
 	}
-	tasks, err := task.New(task.Options{Tree: tree.Dir, Node: "n1", LogDir: o.Logs, Handlers: Tasks(o), Log: slog.New(slog.DiscardHandler)})
+	tasks, err := task.New(task.Options{Tree: tree.Mount, Node: "n1", LogDir: o.Logs, Handlers: Tasks(o), Log: slog.New(slog.DiscardHandler)})
 	tree.Must(err)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
@@ -186,7 +186,7 @@ func (r *rig) do(verb, path, form string) {
 	var f task.File
 	await.True(r, "the end of "+answer.Data, func() bool {
 		var err error
-		f, err = task.Named(r.Tree.Dir, "n1", answer.Data)
+		f, err = task.Named(r.Tree.Mount, "n1", answer.Data)
 		r.Must(err)
 		return f.Status != ""
 	})
@@ -265,7 +265,7 @@ func TestANodeGetsItsCertificate(t *testing.T) {
 	r.Put("nodes/n1/config", "acme: account=main,domains=n1.example.test\n")
 
 	r.do("DELETE", "/nodes/n1/certificates/acme/certificate", "")
-	if _, err := os.Stat(filepath.Join(r.Tree.Dir, "nodes/n1/pveproxy-ssl.pem")); err == nil {
+	if _, err := os.Stat(r.Tree.Mount.Path("nodes/n1/pveproxy-ssl.pem")); err == nil {
 		t.Error("a revoked certificate is still there")
 	}
 	r.do("DELETE", "/cluster/acme/account/main", "")
@@ -274,7 +274,7 @@ func TestANodeGetsItsCertificate(t *testing.T) {
 
 func (r *rig) plan(a *Agent) []Renewal {
 	r.Helper()
-	w, err := a.Desired(view.Dir(a.Tree), "config")
+	w, err := a.Desired(view.Of(a.Tree), "config")
 	r.Must(err)
 	s, err := a.Observe(r.Context(), "config", w)
 	r.Must(err)

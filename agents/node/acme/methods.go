@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -117,7 +116,7 @@ func (d domain) info(_ context.Context, c *method.Call) (any, error) {
 // it registered.
 func (d domain) begin(ctx context.Context, c *method.Call) (any, error) {
 	name := cmp.Or(c.Values["name"], "default")
-	if _, err := os.Stat(d.path(name)); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := d.Tree.Stat(d.path(name)); !errors.Is(err, fs.ErrNotExist) {
 		return nil, errors.Join(err, method.BadParameter(map[string]string{"name": fmt.Sprintf("ACME account config file '%s' already exists.", name)}))
 	}
 	a := &account{Directory: cmp.Or(c.Values["directory"], directory), Terms: c.Values["tos_url"]}
@@ -128,10 +127,10 @@ func (d domain) begin(ctx context.Context, c *method.Call) (any, error) {
 		}
 		a.Binding = &binding{ID: id, Key: key}
 	}
-	if err := os.MkdirAll(d.path(""), 0o700); err != nil {
+	if err := d.Tree.MkdirAll(d.path("")); err != nil {
 		return nil, err
 	}
-	if err := a.save(d.path(name)); err != nil {
+	if err := a.save(d.Tree, d.path(name)); err != nil {
 		return nil, err
 	}
 	return d.have(ctx, c, task.Request{Type: registerTask, Params: map[string]string{keyAccount: name, keyContact: c.Values[keyContact]}})
@@ -230,7 +229,7 @@ func (d domain) checkingProviders(change func(context.Context, *method.Call) err
 		if err := change(ctx, c); err != nil {
 			return nil, err
 		}
-		plugins, err := view.Dir(d.Tree).Text(hostcheck.ACMEPlugins)
+		plugins, err := view.Of(d.Tree).Text(hostcheck.ACMEPlugins)
 		for _, warning := range hostcheck.MissingDNSProviders(d.root(), plugins) {
 			c.Warnf("%s", warning.Error())
 		}

@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -41,11 +40,11 @@ type wish struct {
 }
 
 // settingsPath is the file of these settings.
-func (d domain) settingsPath() string { return filepath.Join(d.Tree, "nodes", d.Node, "config") }
+func (d domain) settingsPath() string { return filepath.Join("nodes", d.Node, "config") }
 
 // wish reads the settings of the node.
 func (d domain) wish() (wish, error) {
-	text, err := os.ReadFile(d.settingsPath())
+	text, err := d.Tree.ReadFile(d.settingsPath())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return wish{}, err
 	}
@@ -167,7 +166,7 @@ func issue(ctx context.Context, c *acme.Client, order string, names []string) (c
 }
 
 // current reads the certificate that is installed; nil if there is none.
-func (d domain) current() (*x509.Certificate, error) { return d.certificateIn(view.Dir(d.Tree)) }
+func (d domain) current() (*x509.Certificate, error) { return d.certificateIn(view.Of(d.Tree)) }
 
 // certificateIn is current for any tree.
 func (d domain) certificateIn(v *view.View) (*x509.Certificate, error) {

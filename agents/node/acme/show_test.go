@@ -23,6 +23,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/rest/resttest"
 	"etcpve/cfs/format/hostcheck"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/system"
 )
 
@@ -65,7 +66,7 @@ func TestAPluginWithoutItsProviderWarns(t *testing.T) {
 	tree := resttest.NewTree(t)
 	tree.Put("usr/share/proxmox-acme/dnsapi/dns_ovh.sh", "")
 	tree.Put("usr/share/acme.sh/dnsapi/dns_pdns.sh", "")
-	methods := Table(Options{Tree: tree.Dir, Node: "n1", Root: tree.Dir})
+	methods := Table(Options{Tree: tree.Mount, Node: "n1", Root: tree.Mount.Dir()})
 	for _, api := range []string{"nsupdate", "ovh", "pdns", "cf"} {
 		warning := ""
 		_, err := method.Use(t.Context(), methods, "POST", "/cluster/acme/plugins", &method.Call{Caller: method.Administrator, Rights: method.All{},
@@ -95,7 +96,7 @@ func TestARateLimitFailsWithTheTextOfTheCA(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := domain{Options{Tree: t.TempDir()}}.ask(ca.URL)
+		c := domain{Options{Tree: pvefs.At(t.TempDir())}}.ask(ca.URL)
 		c.HTTPClient, c.Key, c.KID = ca.Client(), key, acme.KeyID(ca.URL+"/account")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()

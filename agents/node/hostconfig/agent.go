@@ -110,7 +110,7 @@ func (a *Agent) Plan(w Wanted, s Seen) []Action {
 // Apply keeps a copy of a file that others have written.
 func (a *Agent) Apply(ctx context.Context, name string, action Action) error {
 	return a.withLock(ctx, func() error {
-		saved, e1 := view.Dir(a.Tree).Text(hostfiles.Path(a.Node, name))
+		saved, e1 := view.Of(a.Tree).Text(hostfiles.Path(a.Node, name))
 		applied, e2 := readIfExists(a.record(name))
 		local, e3 := a.read(name)
 		if err := errors.Join(e1, e2, e3); err != nil || saved != string(action.Content) { // the API was quicker

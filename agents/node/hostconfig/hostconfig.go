@@ -17,15 +17,16 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/hostfiles"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/cfs/layout/statefile"
 )
 
 // Files are the settings of the local machine.
 type Files struct {
-	Tree, Node string
-	Etc        string // default /etc
-	StateDir   string // has a copy of each text that was last applied; survives a reboot
+	Tree     pvefs.Tree
+	Node     string
+	Etc      string // default /etc
+	StateDir string // has a copy of each text that was last applied; survives a reboot
 }
 
 // Local returns the path of a file of the machine.
@@ -142,7 +143,7 @@ func (f Files) Edit(ctx context.Context, name string, change func(old string) (s
 			return err
 		}
 		if err = f.checkOwner(name); err == nil {
-			err = draft.Explain(draft.Save(filepath.Join(f.Tree, path), []byte(content), 0o640))
+			err = pvefs.Explain(f.Tree.Save(path, []byte(content)))
 		}
 		if err != nil {
 			warn("the node is changed, but %s is not saved: %v", path, err)

@@ -10,10 +10,11 @@ import (
 	"time"
 
 	"etcpve/agents/kit/reconcile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestTheMachineFollowsTheTreeAndKeepsHandEdits(t *testing.T) {
-	f := Files{Tree: t.TempDir(), Node: "n1", Etc: t.TempDir(), StateDir: t.TempDir()}
+	f := Files{Tree: pvefs.At(t.TempDir()), Node: "n1", Etc: t.TempDir(), StateDir: t.TempDir()}
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -27,9 +28,9 @@ func TestTheMachineFollowsTheTreeAndKeepsHandEdits(t *testing.T) {
 	// run lets a new agent report on a file.
 	run := func(name, text string) reconcile.Document {
 		t.Helper()
-		must(os.RemoveAll(f.Tree + "/.status/nodes"))
-		must(os.MkdirAll(f.Tree+"/.status/nodes/n1", 0o755))
-		write(f.Tree+"/nodes/n1/"+name, text)
+		must(os.RemoveAll(f.Tree.Path(".status/nodes")))
+		must(os.MkdirAll(f.Tree.Path(".status/nodes/n1"), 0o755))
+		write(f.Tree.Path("nodes/n1/"+name), text)
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)
 		go func() { done <- NewAgent(f, slog.New(slog.DiscardHandler)).Run(ctx) }()
@@ -48,8 +49,8 @@ func TestTheMachineFollowsTheTreeAndKeepsHandEdits(t *testing.T) {
 			t.Errorf("%s: got %q, %v, %+v; want %q and the state %s", name, got, err, d, value, state)
 		}
 	}
-	must(os.MkdirAll(f.Tree+"/nodes/n1", 0o755))
-	must(os.Mkdir(f.Tree+"/.status", 0o755))
+	must(os.MkdirAll(f.Tree.Path("nodes/n1"), 0o755))
+	must(os.Mkdir(f.Tree.Path(".status"), 0o755))
 
 	write(f.Local("hosts"), "127.0.0.1 first\n")
 	want(run("hosts", ""), reconcile.Applied, "hosts", "127.0.0.1 first\n")

@@ -3,7 +3,6 @@ package methods
 import (
 	"context"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"etcpve/agents/kit/host"
@@ -60,7 +59,7 @@ func (d domain) cpus(_ context.Context, c *method.Call) (any, error) {
 		}
 	}
 	const file = "virtual-guest/cpu-models.conf"
-	text, err := os.ReadFile(filepath.Join(d.Tree, file))
+	text, err := d.Tree.ReadFile(file)
 	if err != nil && !os.IsNotExist(err) {
 		return nil, err
 	}

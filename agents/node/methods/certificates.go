@@ -26,7 +26,7 @@ func (d domain) certificates(_ context.Context, c *method.Call) (any, error) {
 		paths = append(paths, filepath.Join("nodes", d.Node, name+".pem"))
 	}
 	for _, path := range paths {
-		text, err := os.ReadFile(filepath.Join(d.Tree, path))
+		text, err := d.Tree.ReadFile(path)
 		if errors.Is(err, os.ErrNotExist) {
 			continue
 		}
@@ -41,7 +41,7 @@ func (d domain) certificates(_ context.Context, c *method.Call) (any, error) {
 		one["filename"] = filepath.Base(path)
 		all = append(all, one)
 	}
-	problems, err := nodecert.Check(view.Dir(d.Tree), d.Node, pveproxy.Read(pveproxy.File))
+	problems, err := nodecert.Check(view.Of(d.Tree), d.Node, pveproxy.Read(pveproxy.File))
 	for _, p := range problems {
 		c.Warnf("%s", p.Error())
 	}

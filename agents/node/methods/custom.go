@@ -6,14 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"strings"
 
 	"etcpve/agents/kit/endpoint"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/schema"
-	"etcpve/cfs/layout/draft"
 )
 
 // custom are the methods about a certificate of the administrator's. The API uses it from
@@ -36,16 +34,16 @@ func (d domain) custom() []method.Method {
 
 // own is a file of the certificate that counts first.
 func (d domain) own(ending string) string {
-	return filepath.Join(d.Tree, "nodes", d.Node, endpoint.Certificates[0]+ending)
+	return filepath.Join("nodes", d.Node, endpoint.Certificates[0]+ending)
 }
 
 func (d domain) setCertificate(_ context.Context, c *method.Call) (any, error) {
 	certificates, key := strings.TrimSpace(c.Values["certificates"])+"\n", c.Values["key"]
-	if _, err := os.Stat(d.own(".pem")); err == nil && !c.Bool("force") {
+	if _, err := d.Tree.Stat(d.own(".pem")); err == nil && !c.Bool("force") {
 		return nil, method.BadParameter(map[string]string{"force": "Custom certificate exists but 'force' is not set."})
 	}
 	if key == "" {
-		text, err := os.ReadFile(d.own(".key"))
+		text, err := d.Tree.ReadFile(d.own(".key"))
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil, method.BadParameter(map[string]string{"key": "a key is required, because the node has no custom certificate yet"})
 		}
@@ -59,10 +57,10 @@ func (d domain) setCertificate(_ context.Context, c *method.Call) (any, error) {
 		return nil, method.BadParameter(map[string]string{"certificates": strings.TrimPrefix(err.Error(), "tls: ")})
 	}
 	// Whoever connects between the two is served with the certificate of the cluster.
-	if err := os.Remove(d.own(".pem")); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := d.Tree.Remove(d.own(".pem")); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	if err := errors.Join(draft.Save(d.own(".key"), []byte(key), 0o640), draft.Save(d.own(".pem"), []byte(certificates), 0o640)); err != nil {
+	if err := errors.Join(d.Tree.Save(d.own(".key"), []byte(key)), d.Tree.Save(d.own(".pem"), []byte(certificates))); err != nil {
 		return nil, err
 	}
 	one, err := examine([]byte(certificates))
@@ -75,7 +73,7 @@ func (d domain) setCertificate(_ context.Context, c *method.Call) (any, error) {
 
 func (d domain) dropCertificate(context.Context, *method.Call) error {
 	for _, ending := range []string{".pem", ".key"} {
-		if err := os.Remove(d.own(ending)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := d.Tree.Remove(d.own(ending)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("certificate: %w", err)
 		}
 	}

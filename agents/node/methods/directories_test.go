@@ -3,7 +3,6 @@ package methods
 import (
 	"context"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -22,7 +21,7 @@ func TestDisksAreMountedForStorages(t *testing.T) {
 	tree := resttest.NewTree(t)
 	loop, m, asked := newLoop(t), &manager{}, ""
 	tree.Put("etc/systemd/system/other.mount", "[Mount]\nWhat=x\n")
-	o := Options{Tree: tree.Dir, Node: "n1", Run: host.System{}, Etc: filepath.Join(tree.Dir, "etc"), Systemd: m,
+	o := Options{Tree: tree.Mount, Node: "n1", Run: host.System{}, Etc: tree.Mount.Path("etc"), Systemd: m,
 		Use: func(_ context.Context, verb, path string, c *method.Call) (any, error) {
 			asked += verb + " " + path + " " + c.Values["path"] + "\n"
 			return []method.Record{{"storage": "a-b", "path": "/mnt/pve/a-b", "nodes": "n1,n2"}, {"storage": "other", "path": "/x", "nodes": "n1"}}, nil

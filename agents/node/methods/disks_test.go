@@ -54,7 +54,7 @@ func TestDisksAreInitializedAndWiped(t *testing.T) {
 		return strings.TrimSpace(string(out))
 	}
 	loop := newLoop(t)
-	o := Options{Tree: tree.Dir, Node: "n1", Run: host.System{}}
+	o := Options{Tree: tree.Mount, Node: "n1", Run: host.System{}}
 	s, tasks := tree.Serve(Table(o)), Tasks(o)
 	type shown struct {
 		DevPath, Used, Parent string
@@ -143,7 +143,7 @@ func TestDisksSayHowTheyAre(t *testing.T) {
 		other = `{"smartctl":{"exit_status":8,"output":["one","two"]},"smart_status":{"passed":false},"nvme_smart_health_information_log":{"percentage_used":7}}` + "\n= 8\n"
 	)
 	tree := resttest.NewTree(t)
-	s := tree.Serve(Table(Options{Tree: tree.Dir, Node: "n1", Run: hosttest.New(t, list+ask+ata+list+ask+other+list+ask+other)}))
+	s := tree.Serve(Table(Options{Tree: tree.Mount, Node: "n1", Run: hosttest.New(t, list+ask+ata+list+ask+other+list+ask+other)}))
 	s.Want([][3]string{
 		{"GET /nodes/n1/disks/smart?disk=/dev/sda", `{"attributes":[{"fail":"-","flags":"PO--CK","id":"  5","name":"Reallocated_Sector_Ct","normalized":100,"raw":"3","threshold":10,"value":100,"worst":99}],"health":"PASSED","type":"ata"}}`, ""},
 		{"GET /nodes/n1/disks/smart?disk=/dev/sda", `{"health":"FAILED!","text":"one\ntwo","type":"text"}}`, ""},

@@ -87,9 +87,9 @@ func (d domain) report(ctx context.Context, _ *method.Call) (any, error) {
 	files := []string{d.etc("hosts"), d.etc("resolv.conf"), d.etc("network/interfaces"), d.etc("os-release")}
 	cluster := []string{".members", ".version", "corosync.conf", "datacenter.cfg", "storage.cfg", "ha/resources.cfg", "ha/rules.cfg", layout.ClusterFirewall}
 	for _, name := range cluster {
-		files = append(files, filepath.Join(d.Tree, name))
+		files = append(files, d.Tree.Path(name))
 	}
-	guests, err := filepath.Glob(filepath.Join(d.Tree, "nodes", d.Node, "*", "*.conf"))
+	guests, err := filepath.Glob(d.Tree.Path("nodes", d.Node, "*", "*.conf"))
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +111,7 @@ func (d domain) withoutSecrets(name, content string) string {
 	if name == d.etc("network/interfaces") {
 		return interfaces.HideSecrets(content, secret.Mask)
 	}
-	path, _ := filepath.Rel(d.Tree, name) // a file outside the tree has no format
+	path, _ := filepath.Rel(d.Tree.Dir(), name) // a file outside the tree has no format
 	return secret.MaskURLs(personalLine.ReplaceAllString(redact.Hide(path, content), "$1 "+secret.Mask))
 }
 

@@ -27,8 +27,8 @@ func TestVolumeGroupsAreMadeAndRemoved(t *testing.T) {
 	tree := resttest.NewTree(t)
 	loop := newLoop(t)
 	group := "test" + strings.TrimPrefix(loop, "/dev/")
-	storages := storagemethods.Table(storage.Catalog{Tree: tree.Dir, Node: "n1", Run: host.System{}, Plugins: plugins.Storage(host.System{}, tree.Dir), Locks: t.TempDir()}, nil)
-	o := Options{Tree: tree.Dir, Node: "n1", Run: host.System{}, Use: func(ctx context.Context, verb, path string, c *method.Call) (any, error) {
+	storages := storagemethods.Table(storage.Catalog{Tree: tree.Mount, Node: "n1", Run: host.System{}, Plugins: plugins.Storage(host.System{}, tree.Mount), Locks: t.TempDir()}, nil)
+	o := Options{Tree: tree.Mount, Node: "n1", Run: host.System{}, Use: func(ctx context.Context, verb, path string, c *method.Call) (any, error) {
 		return method.Use(ctx, storages, verb, path, c)
 	}}
 	s, tasks := tree.Serve(Table(o)), Tasks(o)

@@ -23,7 +23,7 @@ func (d domain) passedDevices() (map[string]string, error) {
 		if g.Node != d.Node {
 			continue
 		}
-		text, err := view.Dir(d.Tree).Text(g.Path())
+		text, err := view.Of(d.Tree).Text(g.Path())
 		if err != nil {
 			return nil, err
 		}

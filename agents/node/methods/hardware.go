@@ -110,7 +110,7 @@ func (d domain) mediated(_ context.Context, c *method.Call) (any, error) {
 	devices := []string{id}
 	if !strings.Contains(id, ":") {
 		devices = nil
-		text, err := os.ReadFile(filepath.Join(d.Tree, "mapping/pci.cfg"))
+		text, err := d.Tree.ReadFile("mapping/pci.cfg")
 		if err != nil && !os.IsNotExist(err) {
 			return nil, err
 		}

@@ -17,13 +17,14 @@ import (
 	"etcpve/agents/node/systemd"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Options say where the answers come from.
 type Options struct {
-	Tree string // the cluster file system
-	Node string // the local node
-	Logs string // of tasks
+	Tree pvefs.Tree // the cluster file system
+	Node string     // the local node
+	Logs string     // of tasks
 
 	// History is what was measured, by the key of samples.
 	History sample.History

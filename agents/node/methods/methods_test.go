@@ -2,7 +2,6 @@ package methods
 
 import (
 	"fmt"
-	"path/filepath"
 	"testing"
 
 	"etcpve/agents/kit/method/methodtest"
@@ -22,7 +21,7 @@ func serve(t *testing.T) (*resttest.Tree, *resttest.Server) {
 	t.Helper()
 	tree := resttest.NewTree(t)
 	tree.Put(".members", `{"nodename":"n1","cluster":{"quorate":1},"nodelist":{"n1":{"online":1,"ip":"127.0.0.1"},"n2":{"online":0}}}`)
-	return tree, tree.Serve(Table(Options{Tree: tree.Dir, Node: "n1", Logs: filepath.Join(tree.Dir, "logs")}))
+	return tree, tree.Serve(Table(Options{Tree: tree.Mount, Node: "n1", Logs: tree.Mount.Path("logs")}))
 }
 
 func TestNodesSayHowTheyAre(t *testing.T) {

@@ -1,7 +1,6 @@
 package methods
 
 import (
-	"path/filepath"
 	"testing"
 
 	"etcpve/agents/kit/host/hosttest"
@@ -11,7 +10,7 @@ import (
 func TestAptIsAskedOnlyAfterAChange(t *testing.T) {
 	tree := resttest.NewTree(t)
 	tree.Put("etc/apt/sources.list.d/one.list", "deb one\n")
-	s := tree.Serve(Table(Options{Tree: tree.Dir, Node: "n1", Etc: filepath.Join(tree.Dir, "etc"), Cache: t.TempDir(), Run: hosttest.New(t, `
+	s := tree.Serve(Table(Options{Tree: tree.Mount, Node: "n1", Etc: tree.Mount.Path("etc"), Cache: t.TempDir(), Run: hosttest.New(t, `
 		$ apt-get --simulate --quiet dist-upgrade
 		> Inst lxc [1] (2 Debian:12/stable [amd64])
 		$ apt-cache show --no-all-versions lxc

@@ -21,7 +21,7 @@ type scripted struct {
 
 func script(t *testing.T, transcript string, storages ...method.Record) *scripted {
 	tree, n := resttest.NewTree(t), &scripted{}
-	o := Options{Tree: tree.Dir, Node: "n1", Etc: etcWith(t, map[string]string{"proc/meminfo": "MemTotal: 1 kB"}), Run: hosttest.New(t, transcript), Use: func(_ context.Context, verb, path string, c *method.Call) (any, error) {
+	o := Options{Tree: tree.Mount, Node: "n1", Etc: etcWith(t, map[string]string{"proc/meminfo": "MemTotal: 1 kB"}), Run: hosttest.New(t, transcript), Use: func(_ context.Context, verb, path string, c *method.Call) (any, error) {
 		if verb != "GET" {
 			n.changes = append(n.changes, fmt.Sprint(verb, " ", path, " ", c.Values))
 		}

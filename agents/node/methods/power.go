@@ -57,7 +57,7 @@ func (d domain) leave(ctx context.Context, c *method.Call) error {
 // address sixteen times.
 func (d domain) wake(_ context.Context, c *method.Call) (any, error) {
 	node := c.Values["node"]
-	text, err := os.ReadFile(filepath.Join(d.Tree, "nodes", node, "config"))
+	text, err := d.Tree.ReadFile(filepath.Join("nodes", node, "config"))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}

@@ -13,11 +13,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/schema"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
+	"etcpve/cfs/layout/statefile"
 )
 
 // repositories are the methods about where packages come from.
@@ -221,7 +223,24 @@ func (d domain) switchRepository(_ context.Context, c *method.Call) error {
 
 // turn has a source used, or not.
 func (f sourceFile) turn(index int, on bool) error {
-	return draft.SaveOver(f.path, []byte(f.text), []byte(switched(f.text, f.sources[index], f.paragraphs(), on)), host.SharedMode(f.path))
+	return f.replace(switched(f.text, f.sources[index], f.paragraphs(), on))
+}
+
+// savingSources keeps two calls from replacing the same version of a file.
+var savingSources sync.Mutex
+
+// replace gives the file a new text, unless it has changed since it was read.
+func (f sourceFile) replace(text string) error {
+	savingSources.Lock()
+	defer savingSources.Unlock()
+	now, err := os.ReadFile(f.path)
+	if pvefs.IgnoreMissing(err) != nil {
+		return err
+	}
+	if string(now) != f.text {
+		return fmt.Errorf("%s: %w", f.path, pvefs.ErrChanged)
+	}
+	return statefile.Write(f.path, []byte(text), host.SharedMode(f.path))
 }
 
 func (d domain) addRepository(_ context.Context, c *method.Call) error {
@@ -237,7 +256,7 @@ func (d domain) addRepository(_ context.Context, c *method.Call) error {
 			return f.turn(i, true)
 		}
 		text := fmt.Sprintf("Types: deb\nURIs: http://%s%s\nSuites: %s\nComponents: main\nSigned-By: /usr/share/keyrings/debian-archive-keyring.gpg\n", w.host, w.path, strings.Join(w.suites, " "))
-		return draft.SaveOver(filepath.Join(d.etc("apt/sources.list.d"), w.handle+".sources"), nil, []byte(text), 0o644)
+		return sourceFile{path: filepath.Join(d.etc("apt/sources.list.d"), w.handle+".sources")}.replace(text)
 	}
 	return method.BadParameter(map[string]string{"handle": "expected debian, debian-security or debian-backports"})
 }

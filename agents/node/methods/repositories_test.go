@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"net/url"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -14,7 +13,7 @@ import (
 // TestPackageSourcesAreSwitched in files of both forms, of which all else stays.
 func TestPackageSourcesAreSwitched(t *testing.T) {
 	tree := resttest.NewTree(t)
-	s := tree.Serve(Table(Options{Tree: tree.Dir, Node: "n1", Etc: filepath.Join(tree.Dir, "etc")}))
+	s := tree.Serve(Table(Options{Tree: tree.Mount, Node: "n1", Etc: tree.Mount.Path("etc")}))
 	const (
 		lines = "# mine\ndeb [arch=amd64,i386 trusted=yes] http://deb.debian.org/debian bookworm main contrib # first\n\n#deb cdrom:[Debian 12]/ bookworm main\n# deb-src http://example.org/x ./\n"
 		parts = "# a mirror\nTypes: deb deb-src\nURIs: http://mirror.example.org/debian-security/\nSuites: bookworm-security\n  bullseye-security\nComponents: main\nX-Other: kept\n\nTypes: deb\nURIs: http://deb.debian.org/debian\nSuites: bullseye\nComponents: main\nenabled: NO\n"
@@ -106,7 +105,7 @@ func TestPackageSourcesAreSwitched(t *testing.T) {
 	}
 	if apt, err := exec.LookPath("apt-get"); err == nil { // which has the last word on what its files say
 		tree.Put("etc/apt/sources.list.d/bad.list", "")
-		out, err := exec.Command(apt, "indextargets", "--no-release-info", "-o", "Dir::Etc="+filepath.Join(tree.Dir, "etc/apt"), "--format", "$(URI)").CombinedOutput()
+		out, err := exec.Command(apt, "indextargets", "--no-release-info", "-o", "Dir::Etc="+tree.Mount.Path("etc/apt"), "--format", "$(URI)").CombinedOutput()
 		if err != nil || !strings.Contains(string(out), "http://deb.debian.org/debian/dists/bookworm-backports/") || strings.Contains(string(out), "bookworm-security") {
 			t.Errorf("apt: %v\n%s", err, out)
 		}

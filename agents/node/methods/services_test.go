@@ -46,7 +46,7 @@ func (m *manager) Reload(context.Context) error { return m.record("daemon-reload
 
 func TestServices(t *testing.T) {
 	tree, m := resttest.NewTree(t), &manager{}
-	o := Options{Tree: tree.Dir, Node: "n1", Etc: etcWith(t, nil), Systemd: m}
+	o := Options{Tree: tree.Mount, Node: "n1", Etc: etcWith(t, nil), Systemd: m}
 	s := tree.Serve(Table(o))
 	s.Want([][3]string{
 		{"GET /nodes/n1/services/sshd/state", `{"active-state":"active","desc":"Secure shell","name":"sshd","service":"sshd","state":"running","unit-state":"enabled"}}`, ""},
@@ -65,7 +65,7 @@ func TestServices(t *testing.T) {
 
 func TestServicesWithoutSystemd(t *testing.T) {
 	tree := resttest.NewTree(t)
-	tree.Serve(Table(Options{Tree: tree.Dir, Node: "n1", Systemd: &manager{err: systemd.ErrNotBooted}})).Want([][3]string{
+	tree.Serve(Table(Options{Tree: tree.Mount, Node: "n1", Systemd: &manager{err: systemd.ErrNotBooted}})).Want([][3]string{
 		{"GET /nodes/n1/services", `[{"active-state":"unknown","desc":"this node was not booted with systemd`},
 		{"POST /nodes/n1/services/cron/start", `null,"message":"this node was not booted with systemd`},
 	})

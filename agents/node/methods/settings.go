@@ -18,7 +18,6 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/settings"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
 )
 
 // settings are the methods about what is set on a node: in its file of the tree, and in
@@ -54,10 +53,10 @@ func (d domain) settings() []method.Method {
 // errModified refuses a change of what somebody else has changed.
 var errModified = errors.New("detected modified configuration - file changed by other user? Try again")
 
-func (d domain) configPath() string { return filepath.Join(d.Tree, "nodes", d.Node, "config") }
+func (d domain) configPath() string { return filepath.Join("nodes", d.Node, "config") }
 
 func (d domain) config(_ context.Context, c *method.Call) (any, error) {
-	text, err := os.ReadFile(d.configPath())
+	text, err := d.Tree.ReadFile(d.configPath())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -74,7 +73,7 @@ func (d domain) config(_ context.Context, c *method.Call) (any, error) {
 }
 
 func (d domain) setConfig(ctx context.Context, c *method.Call) error {
-	return draft.Edit(ctx, d.configPath(), 0o640, func(text string) (string, error) {
+	return d.Tree.Edit(ctx, d.configPath(), func(text string) (string, error) {
 		if digest := c.Values["digest"]; digest != "" && digest != layout.Digest(text) {
 			return "", errModified
 		}

@@ -1,12 +1,12 @@
 package methods
 
 import (
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"etcpve/agents/kit/host/hosttest"
 	"etcpve/agents/rest/resttest"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // settled is a node whose machine answers by a transcript.
@@ -16,7 +16,7 @@ func settled(t *testing.T, transcript string) (*resttest.Tree, *resttest.Server)
 	tree.Put("nodes/n1/hosts", "")
 	tree.Put("etc/hosts", "127.0.0.1 localhost\n")
 	tree.Put("etc/resolv.conf", "# by hand\nsearch old\nnameserver 10.0.0.1\noptions rotate\n")
-	return tree, tree.Serve(Table(Options{Tree: tree.Dir, Node: "n1", Etc: filepath.Join(tree.Dir, "etc"), HostState: t.TempDir(), Run: hosttest.New(t, transcript)}))
+	return tree, tree.Serve(Table(Options{Tree: tree.Mount, Node: "n1", Etc: tree.Mount.Path("etc"), HostState: t.TempDir(), Run: hosttest.New(t, transcript)}))
 }
 
 func TestSettingsOfANode(t *testing.T) {
@@ -85,7 +85,7 @@ $ apt-cache show --no-all-versions bash
 
 func TestReportsHoldNoSecrets(t *testing.T) {
 	var d domain
-	d.Tree = "/etc/pve"
+	d.Tree = pvefs.At("/etc/pve")
 	for name, content := range map[string]string{
 		"/etc/pve/nodes/n1/qemu-server/100.conf": "name: shown\ncipassword: hidden\nargs: -spice password=hidden\n",
 		d.etc("network/interfaces"):              "iface shown inet dhcp\n\twpa-psk hidden\n",

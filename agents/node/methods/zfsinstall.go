@@ -15,7 +15,6 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/agents/kit/zfsmodule"
 	"etcpve/cfs/format/lazyregexp"
-	"etcpve/cfs/layout/draft"
 )
 
 const zfsInstallTask = "zfsinstall"
@@ -141,7 +140,7 @@ func (d domain) enableContrib(log *task.Log) error {
 			continue
 		}
 		log.Printf("enabling contrib in %s", f.path)
-		if err := draft.SaveOver(f.path, []byte(f.text), []byte(edited), host.SharedMode(f.path)); err != nil {
+		if err := f.replace(edited); err != nil {
 			return err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"etcpve/agents/kit/host/hosttest"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/rest/resttest"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // etcWith makes a root directory with files, and returns its etc.
@@ -45,7 +46,7 @@ func TestZFSIsInstalledForTheRunningAndTheNextKernel(t *testing.T) {
 	const matches = "> version: 2.3.2-2\n$ zfs version\n> zfs-2.3.2-2\n"
 	common := "$ apt-get update\n" + install + "linux-headers-cloud-amd64 linux-headers-6.12.9+deb13-cloud-amd64 linux-headers-6.12.48+deb13-cloud-amd64\n" +
 		install + "zfs-dkms\n" + install + "zfsutils-linux zfs-zed cron\n" + build("6.12.9+deb13-cloud-amd64") + matches + build("6.12.48+deb13-cloud-amd64")
-	run := Tasks(Options{Tree: t.TempDir(), Etc: etc, Run: hosttest.New(t, common+"= 1\n"+common+matches+"$ modprobe zfs")})[zfsInstallTask]
+	run := Tasks(Options{Tree: pvefs.At(t.TempDir()), Etc: etc, Run: hosttest.New(t, common+"= 1\n"+common+matches+"$ modprobe zfs")})[zfsInstallTask]
 	for _, want := range []string{"the kernel 6.12.48+deb13-cloud-amd64 has no ZFS module", "<nil>"} {
 		if got := fmt.Sprint(run(t.Context(), task.Request{}, &task.Log{})); got != want {
 			t.Errorf("got %s, want %s", got, want)
@@ -72,7 +73,7 @@ func TestThePackagesFromTheISOAreUsedWhileTheyFit(t *testing.T) {
 		trial + install + offline + " " + headers + "\n" + install + offline + " zfs-dkms\n" + install + offline + " " + names,
 		trial + "= 100\n$ apt-get update\n" + install + headers + "\n" + install + "zfs-dkms\n" + install + names,
 	} {
-		d := domain{Options{Tree: t.TempDir(), Etc: etc, Run: hosttest.New(t, transcript)}}
+		d := domain{Options{Tree: pvefs.At(t.TempDir()), Etc: etc, Run: hosttest.New(t, transcript)}}
 		if err := d.installZFSPackages(t.Context(), "amd64", []string{"6.12.9-amd64"}, &task.Log{}); err != nil {
 			t.Error(err)
 		}
@@ -101,7 +102,7 @@ func TestTheZFSCacheIsLimitedUnlessItsSizeIsSet(t *testing.T) {
 func TestAKernelWithoutZFSBlocksTheRebootButNotTheShutdown(t *testing.T) {
 	tree, m := resttest.NewTree(t), &manager{}
 	etc := etcWith(t, map[string]string{"boot/vmlinuz-6.12.48-amd64": "", "proc/spl/kstat/zfs/tank/state": "ONLINE\n"})
-	tree.Serve(Table(Options{Tree: tree.Dir, Node: "n1", Etc: etc, Systemd: m, Run: hosttest.New(t, "$ modinfo -k 6.12.48-amd64 zfs\n= 1")})).Want([][3]string{
+	tree.Serve(Table(Options{Tree: tree.Mount, Node: "n1", Etc: etc, Systemd: m, Run: hosttest.New(t, "$ modinfo -k 6.12.48-amd64 zfs\n= 1")})).Want([][3]string{
 		{"POST /nodes/n1/status command=reboot", `null,"message":"node n1 would lose its ZFS pools at a reboot: the kernel 6.12.48-amd64 has no ZFS module`, ""},
 		{"POST /nodes/n1/status command=shutdown", `null}`, ""},
 	})

@@ -17,6 +17,7 @@ import (
 	"etcpve/agents/kit/wait"
 	"etcpve/agents/plan"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // An AgentPlan is what one agent of this node would do about one of its keys.
@@ -27,7 +28,8 @@ type AgentPlan struct {
 
 // A Planner makes plans on one node. All fields are required.
 type Planner struct {
-	Tree, Node string
+	Tree pvefs.Tree
+	Node string
 	// AskAgents returns the plans of this node's running agents.
 	AskAgents func(ctx context.Context, files plan.Files) []AgentPlan
 	// AskNode returns the result of PlanNode on another node.
@@ -36,7 +38,7 @@ type Planner struct {
 
 // Plan is the plan.Func of the cluster. A change that cannot be saved has errors and no steps.
 func (p Planner) Plan(ctx context.Context, files plan.Files) (plan.Result, error) {
-	tree := view.Dir(p.Tree)
+	tree := view.Of(p.Tree)
 	files, err := withoutUnchanged(tree, files)
 	r := plan.Merge()
 	if err != nil || len(files) == 0 {
@@ -104,7 +106,7 @@ func (p Planner) askWhileOnline(ctx context.Context, node string, files plan.Fil
 			if wait.Sleep(ctx, membersPoll) != nil {
 				return
 			}
-			if online, err := Members(view.Dir(p.Tree), p.Node); err == nil && !online[node] {
+			if online, err := Members(view.Of(p.Tree), p.Node); err == nil && !online[node] {
 				cancel(errOffline)
 			}
 		}

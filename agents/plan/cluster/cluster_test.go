@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/plan"
 	"etcpve/cfs/format/corosync"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func nodelist(nodes int) string {
@@ -30,9 +31,9 @@ func members(n3 int) string {
 func running(node string) string { return "node: " + node + "\nkind: qemu\nstate: running\n" }
 
 func plannerWith(t *testing.T, files map[string]string) Planner {
-	p := Planner{Tree: t.TempDir(), Node: "n1"}
+	p := Planner{Tree: pvefs.At(t.TempDir()), Node: "n1"}
 	for path, text := range files {
-		path = filepath.Join(p.Tree, path)
+		path = p.Tree.Path(path)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o644)); err != nil {
 			t.Fatal(err)
 		}
@@ -88,8 +89,8 @@ func TestAPlanDoesNotWaitForANodeThatFails(t *testing.T) {
 		if node == "n2" {
 			return plan.Result{}, nil
 		}
-		next := filepath.Join(p.Tree, "next")
-		if err := errors.Join(os.WriteFile(next, []byte(members(0)), 0o644), os.Rename(next, filepath.Join(p.Tree, ".members"))); err != nil {
+		next := p.Tree.Path("next")
+		if err := errors.Join(os.WriteFile(next, []byte(members(0)), 0o644), os.Rename(next, p.Tree.Path(".members"))); err != nil {
 			return plan.Result{}, err
 		}
 		<-ctx.Done()

@@ -30,7 +30,7 @@ type failure struct {
 // PlanFailure returns what would happen if nodes lost power now: to the quorum, to their guests,
 // which the HA manager's own code recovers on a copy of its status, and to their jobs.
 func (p Planner) PlanFailure(failed []string) (plan.Result, error) {
-	f := failure{Result: plan.Merge(), tree: view.Dir(p.Tree), failed: failed}
+	f := failure{Result: plan.Merge(), tree: view.Of(p.Tree), failed: failed}
 	online, err := Members(f.tree, p.Node)
 	if err != nil {
 		return f.Result, err

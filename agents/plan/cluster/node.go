@@ -25,7 +25,7 @@ func rank(agent string) int {
 
 // PlanNode returns what the agents of this node would do.
 func (p Planner) PlanNode(ctx context.Context, files plan.Files) (plan.Result, error) {
-	tree := view.Dir(p.Tree)
+	tree := view.Of(p.Tree)
 	files, err := withoutUnchanged(tree, files)
 	if err == nil {
 		files, err = withHolders(tree, p.Node, files)

@@ -19,7 +19,7 @@ func (p Planner) AgentPlans(ctx context.Context, files plan.Files) []AgentPlan {
 	if _, changes := files[guest.ProfilesFile]; !changes {
 		return plans
 	}
-	listed, tree := map[string]bool{}, view.Dir(p.Tree)
+	listed, tree := map[string]bool{}, view.Of(p.Tree)
 	for _, a := range plans {
 		listed[a.Path] = true
 	}

@@ -57,7 +57,7 @@ func (w *work) withoutRequests(ctx context.Context, do func() error) error {
 	if !slices.ContainsFunc(w.disks, func(d disk) bool { return d.pushed }) {
 		return do()
 	}
-	record, err := replica.Read(view.Dir(w.Tree), w.VMID)
+	record, err := replica.Read(view.Of(w.Tree), w.VMID)
 	if err != nil || record.InSync() == "" {
 		resume, err := replica.Turns(w.Locks).Pause(ctx, w.VMID)
 		defer resume()

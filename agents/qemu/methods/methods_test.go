@@ -80,12 +80,12 @@ func newNode(t *testing.T) *scene {
 	n.Must(err)
 	n.Must(os.WriteFile(filepath.Join(run, "101.json"), text, 0o600))
 	log := slog.New(slog.DiscardHandler)
-	catalog := storage.Catalog{Tree: n.Dir, Node: "n1", Run: host.System{}, Locks: run, Plugins: map[string]storage.Plugin{"dir": dir.Plugin{Run: host.System{}}}}
+	catalog := storage.Catalog{Tree: n.Mount, Node: "n1", Run: host.System{}, Locks: run, Plugins: map[string]storage.Plugin{"dir": dir.Plugin{Run: host.System{}}}}
 	_, err = catalog.Alloc(t.Context(), "local", storage.Request{VMID: 100, Format: "raw", Bytes: 1 << 20})
 	n.Must(err)
-	v := verbs.Verbs{Node: node.Node{Files: conf.Files{Tree: n.Dir, Node: "n1", Kind: layout.QEMU, Locks: run}, RunDir: run, Log: log, Catalog: catalog}}
-	o := task.Options{Tree: n.Dir, Node: "n1", LogDir: t.TempDir(), Handlers: v.Handlers(), Repairs: v.Repairs(), Log: log}
-	maps.Copy(o.Handlers, hamethods.Tasks(n.Dir))
+	v := verbs.Verbs{Node: node.Node{Files: conf.Files{Tree: n.Mount, Node: "n1", Kind: layout.QEMU, Locks: run}, RunDir: run, Log: log, Catalog: catalog}}
+	o := task.Options{Tree: n.Mount, Node: "n1", LogDir: t.TempDir(), Handlers: v.Handlers(), Repairs: v.Repairs(), Log: log}
+	maps.Copy(o.Handlers, hamethods.Tasks(n.Mount))
 	tasks, err := task.New(o)
 	n.Must(err)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -96,7 +96,7 @@ func newNode(t *testing.T) *scene {
 		n.Must(<-done)
 	})
 	samples := roundrobin.Files{Dir: t.TempDir()}
-	n.Server = n.Serve(append(Imports(catalog), Table(guests.Domain{Tree: n.Dir, Node: "n1", Storages: catalog, Log: log, Care: hamethods.Care(n.Dir),
+	n.Server = n.Serve(append(Imports(catalog), Table(guests.Domain{Tree: n.Mount, Node: "n1", Storages: catalog, Log: log, Care: hamethods.Care(n.Mount),
 		History: samples.History}, run)...))
 	ticket, err := n.Who.Ticket("root@pam")
 	n.Must(err)
@@ -134,7 +134,7 @@ func (n *scene) done(request, kind string) string {
 		n.Fatalf("%s: %s, want a task %s", request, body, kind)
 	}
 	for deadline := time.Now().Add(2 * time.Minute); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
-		f, err := task.Named(n.Dir, "n1", said.Data)
+		f, err := task.Named(n.Mount, "n1", said.Data)
 		n.Must(err)
 		if f.Status != "" {
 			return f.Status
@@ -269,7 +269,7 @@ func TestRestoredVMsUseWhatTheCallerMay(t *testing.T) {
 	archive := vmatest.Make(map[string]string{"qemu-server.conf": config}, vmatest.Disk{Name: "drive-scsi0", Content: make([]byte, 1<<20)})
 	n.Must(os.MkdirAll(filepath.Join(n.local, "dump"), 0o755))
 	n.Must(os.WriteFile(filepath.Join(n.local, "dump/vzdump-qemu-100-2026_11_20-03_00_00.vma"), archive, 0o644))
-	users, err := os.ReadFile(filepath.Join(n.Dir, "user.cfg"))
+	users, err := os.ReadFile(n.Mount.Path("user.cfg"))
 	n.Must(err)
 	for _, c := range []struct {
 		acl    string

@@ -22,8 +22,8 @@ func withLostNodes(t *testing.T) (*resttest.Tree, *resttest.Server) {
 	tree := resttest.In(t, nodes[0].Dir)
 	tree.Put("storage.cfg", fmt.Sprintf("dir: local\n\tpath %s\n\tcontent images\n\ndir: nas\n\tpath %s\n\tcontent images\n\tshared 1\n", t.TempDir(), t.TempDir()))
 	tree.Put("nodes/n1/qemu-server/100.conf", "cores: 1\n")
-	catalog := storage.Catalog{Tree: tree.Dir, Node: "n1", Run: host.System{}, Locks: t.TempDir(), Plugins: map[string]storage.Plugin{"dir": dir.Plugin{Run: host.System{}}}}
-	return tree, tree.Serve(Table(guests.Domain{Tree: tree.Dir, Node: "n1", Storages: catalog, Log: slog.New(slog.DiscardHandler)}, t.TempDir()))
+	catalog := storage.Catalog{Tree: tree.Mount, Node: "n1", Run: host.System{}, Locks: t.TempDir(), Plugins: map[string]storage.Plugin{"dir": dir.Plugin{Run: host.System{}}}}
+	return tree, tree.Serve(Table(guests.Domain{Tree: tree.Mount, Node: "n1", Storages: catalog, Log: slog.New(slog.DiscardHandler)}, t.TempDir()))
 }
 
 func TestRecoveryAsksForANewCloudInitDrive(t *testing.T) {

@@ -29,7 +29,8 @@ import (
 	"etcpve/agents/storage/storagetest"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
+	"etcpve/cfs/layout/statefile"
 	"etcpve/fixtures/await"
 	"etcpve/fixtures/mounted"
 	"etcpve/plugins/storage/datastore"
@@ -66,7 +67,7 @@ func TestMain(m *testing.M) {
 	if where := os.Getenv(agentEnv); where != "" {
 		part := strings.Split(where, ":")
 		ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
-		err := serveNode(ctx, placeOf(part[0], part[1], part[2]))
+		err := serveNode(ctx, placeOf(pvefs.At(part[0]), part[1], part[2]))
 		stop()
 		if err != nil {
 			fmt.Fprintln(os.Stderr, err)
@@ -77,7 +78,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func placeOf(tree, name, run string) node.Node {
+func placeOf(tree pvefs.Tree, name, run string) node.Node {
 	return node.Node{
 		Files:  conf.Files{Tree: tree, Node: name, Kind: layout.QEMU, Locks: filepath.Join(run, "lock")},
 		RunDir: run, Log: slog.New(slog.NewTextHandler(os.Stderr, nil)),
@@ -192,7 +193,7 @@ func (c *cluster) path(i int, volume string) string {
 }
 
 func (c *cluster) place(i int) node.Node {
-	return placeOf(c.tree(i), fmt.Sprintf("n%d", i), fmt.Sprintf("%s/%d", c.run, i))
+	return placeOf(pvefs.At(c.tree(i)), fmt.Sprintf("n%d", i), fmt.Sprintf("%s/%d", c.run, i))
 }
 
 // spawn starts the agents of a node.
@@ -200,7 +201,7 @@ func (c *cluster) spawn(i int, env ...string) {
 	c.Helper()
 	p := c.place(i)
 	agents := exec.Command(os.Args[0], "-test.run=^$")
-	agents.Env = append(os.Environ(), agentEnv+"="+p.Tree+":"+p.Node+":"+p.RunDir)
+	agents.Env = append(os.Environ(), agentEnv+"="+p.Tree.Dir()+":"+p.Node+":"+p.RunDir)
 	agents.Env = append(agents.Env, env...)
 	if i != 1 {
 		agents.Env = append(agents.Env, ownStoragesEnv+"="+c.storages(i))
@@ -253,7 +254,7 @@ func (c *cluster) must(err error) {
 
 func (c *cluster) write(i int, path, text string) {
 	c.Helper()
-	c.must(draft.Save(filepath.Join(c.tree(i), path), []byte(text), 0o640))
+	c.must(statefile.WriteUnsynced(filepath.Join(c.tree(i), path), []byte(text), 0o640))
 }
 
 // task has a task done by a node and returns its log.
@@ -303,7 +304,7 @@ func (c *cluster) refuse(want string, params ...string) {
 func (c *cluster) drop(i int, kind string, params ...string) {
 	c.Helper()
 	p := c.place(i)
-	c.must(draft.Save(filepath.Join(p.Tree, task.Dir(p.Node), "wish"), []byte(requestOf(kind, params).String()), 0o640))
+	c.must(p.Tree.Save(filepath.Join(task.Dir(p.Node), "wish"), []byte(requestOf(kind, params).String())))
 }
 
 // file returns the newest task of a type on a node, "" while there is none.
@@ -378,7 +379,7 @@ func (c *cluster) volumes(i int, ids ...string) (all []string) {
 	c.Helper()
 	for _, id := range ids {
 		files, err := os.ReadDir(filepath.Join(c.storages(i), id, "images/100"))
-		c.must(draft.IgnoreMissing(err))
+		c.must(pvefs.IgnoreMissing(err))
 		for _, f := range files {
 			all = append(all, id+":100/"+f.Name())
 		}

@@ -19,6 +19,7 @@ import (
 	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/system"
 )
 
@@ -75,7 +76,7 @@ func TestALateRepairOnTheTargetLeavesTheNextMigrationLocked(t *testing.T) {
 	const killed = "UPID:n2:003FFFFF:00000001:00000001:" + Tunnel + ":100:root@pam:"
 	c.write(2, filepath.Join(task.Dir("n2"), killed), requestOf(Tunnel, []string{"source", "n1", "session", "first", tasks.LockKey, "100=" + string(tasks.Waiting)}).String())
 	c.until("the repair", func() bool {
-		f, err := task.Named(c.tree(2), "n2", killed)
+		f, err := task.Named(pvefs.At(c.tree(2)), "n2", killed)
 		return err == nil && strings.Contains(f.Status, "its agent ended")
 	})
 	c.checkLockLastsAsLongAsMigration()
@@ -105,7 +106,7 @@ func TestANodeReceivesAVMOnlyAfterItsOwnMigrationHasEnded(t *testing.T) {
 	c.here(2)
 	kill()
 	c.do(2, Migrate, "target", "n1", "online", "1")
-	if f, err := task.Named(c.tree(1), "n1", name); err != nil || f.IsUnfinished() {
+	if f, err := task.Named(pvefs.At(c.tree(1)), "n1", name); err != nil || f.IsUnfinished() {
 		c.Errorf("the VM is back before the repair of its first migration: %+v, %v", f, err)
 	}
 	c.here(1)
@@ -123,7 +124,7 @@ func TestALateRepairCleansUpAfterAVMThatIsGoneOrOnAThirdNode(t *testing.T) {
 			c.halt(1, syscall.SIGKILL)
 			c.must(os.Rename(filepath.Join(c.tree(1), "nodes/n1/qemu-server/100.conf"), filepath.Join(c.tree(1), path)))
 			if name != "gone" {
-				_, err := holder.Update(t.Context(), c.tree(1), 100, func(r *holding.Record) bool {
+				_, err := holder.Update(t.Context(), pvefs.At(c.tree(1)), 100, func(r *holding.Record) bool {
 					*r = holding.Record{Node: "n3", Kind: layout.QEMU, State: holding.Running}
 					return true
 				})
@@ -139,7 +140,7 @@ func TestALateRepairCleansUpAfterAVMThatIsGoneOrOnAThirdNode(t *testing.T) {
 			if runs, err := c.place(1).Running(t.Context(), 100); runs || err != nil {
 				t.Errorf("the old QEMU runs: %t, %v; want it ended", runs, err)
 			}
-			if entries, err := trash.Dir(t.Context(), c.tree(1)).Holding(volume, "n1"); err != nil || len(entries) != 1 {
+			if entries, err := trash.Dir(t.Context(), pvefs.At(c.tree(1))).Holding(volume, "n1"); err != nil || len(entries) != 1 {
 				t.Errorf("the trash has %v (%v), want one entry for %s", entries, err, volume)
 			}
 			c.holds(1, volume, "one")

@@ -14,6 +14,7 @@ import (
 
 	"etcpve/agents/kit/task"
 	"etcpve/agents/qemu/verbs"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // idle is a VM with nothing to boot.
@@ -107,7 +108,7 @@ func TestATemplateStaysProtectedAndItsCloneKeepsItsSnapshots(t *testing.T) {
 	onClone := func(kind string, params ...string) error {
 		r := requestOf(kind, params)
 		r.ID = "101"
-		return task.Ask(t.Context(), c.tree(1), "n1", r)
+		return task.Ask(t.Context(), pvefs.At(c.tree(1)), "n1", r)
 	}
 	c.must(onClone(verbs.Snapshot, "snapname", "before"))
 	const want = "it is a linked clone of 'base-100-disk-0.qcow2', and its copy would lack its snapshots"
@@ -170,7 +171,7 @@ func TestADiskThatAnotherVMHasOpenStays(t *testing.T) {
 	c.vm("scsi0: " + disk)
 	c.write(1, "nodes/n1/qemu-server/101.conf", idle+"sata1: "+disk+"\n")
 	c.until("the status stopped", func() bool { return c.place(1).Said(101).Value("guest") == "stopped" })
-	c.must(task.Ask(t.Context(), c.tree(1), "n1", task.Request{Type: verbs.Start, ID: "101"}))
+	c.must(task.Ask(t.Context(), pvefs.At(c.tree(1)), "n1", task.Request{Type: verbs.Start, ID: "101"}))
 	c.refuse("guest 101 has it open", "target", "n2")
 }
 

@@ -11,6 +11,7 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/qemu/live/livecopy"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A node that was converted in place still has Proxmox's QEMU.
@@ -20,7 +21,7 @@ func TestThePrivateSectionDoesNotReachQEMU(t *testing.T) {
 		private = "\x01\x00\x00\x00\x04\x09pbs-state\x00\x00\x00\x00\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x01x\x7e\x00\x00\x00\x04"
 		pages   = "\x02\x00\x00\x00\x02"
 	)
-	j := placeOf(t.TempDir(), "n1", t.TempDir()).Job(100, nil, &task.Log{})
+	j := placeOf(pvefs.At(t.TempDir()), "n1", t.TempDir()).Job(100, nil, &task.Log{})
 	qemu, err := net.Listen("unix", machine(j).Socket(livecopy.Memory))
 	if err != nil {
 		t.Fatal(err)

@@ -25,7 +25,7 @@ import (
 	"etcpve/agents/storage"
 )
 
-// A Node is one node's VMs. All fields but Patience and Bitmaps are required; Catalog runs the
+// A Node is one node's VMs. All fields but Bitmaps are required; Catalog runs the
 // commands.
 type Node struct {
 	conf.Files
@@ -219,7 +219,7 @@ func (p Node) WhilePaused(ctx context.Context, vmid uint32, talk bitmaps.Talk, d
 
 // Power says what a VM shall do.
 func (p Node) Power(ctx context.Context, vmid uint32, s power.State) error {
-	return p.Patiently(ctx, func() error { return power.Write(p.Tree, vmid, s) })
+	return p.Tree.Retry(ctx, func() error { return power.Write(p.Tree, vmid, s) })
 }
 
 // Talker returns Command for one conversation.

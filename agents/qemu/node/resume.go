@@ -155,7 +155,7 @@ func (p Node) Stop(ctx context.Context, vmid uint32, say func(format string, arg
 		err = p.noteStop(ctx, vmid, time.Now().Truncate(time.Second))
 	}
 	if err == nil {
-		err = p.Patiently(ctx, func() error { return power.WriteIfConfigured(p.Tree, vmid, power.Stopped) })
+		err = p.Tree.Retry(ctx, func() error { return power.WriteIfConfigured(p.Tree, vmid, power.Stopped) })
 	}
 	if err != nil {
 		return errors.Join(err, p.noteStop(context.WithoutCancel(ctx), vmid, time.Time{}))

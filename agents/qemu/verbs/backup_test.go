@@ -235,7 +235,7 @@ printf '%s ' "$1" >>"$0.$STOREID"
 	}
 	saw("other", "job-init job-abort ")
 
-	n.must(errors.Join(os.MkdirAll(filepath.Join(n.Tree, "ha"), 0o755), n.Write(n.Context(), "ha/resources.cfg", "vm: 100\n")))
+	n.must(errors.Join(os.MkdirAll(n.Tree.Path("ha"), 0o755), n.Write(n.Context(), "ha/resources.cfg", "vm: 100\n")))
 	if log, _ := n.task(backup.Task, 100, "vmid", "100", "mode", "stop"); !strings.Contains(log, "HA managed") {
 		t.Error(log)
 	}

@@ -109,7 +109,7 @@ func newRace(b *testing.B) race {
 	r.do(Create, 100, blank("scsi0", fmt.Sprint("local:", float64(*diskMiB)/1024), "ide2", r.images+"/change,media=cdrom")...)
 	r.image = filepath.Join(r.images, "a/images/100/vm-100-disk-0.raw")
 	r.sh(fmt.Sprintf(`mkfs.ext4 -q "$0"; mkdir m; unshare -m sh -ec 'mount -o loop "$0" m; tar -c /usr | head -c %dM | tar -x -C m || :; umount m' "$0"
-printf '\ndatastore: vault\n\tpath %%s/vault\n' "$PWD" >>%s/storage.cfg; mkdir -p %[2]s/priv/storage`, *diskMiB*3/4, r.Tree))
+printf '\ndatastore: vault\n\tpath %%s/vault\n' "$PWD" >>%s/storage.cfg; mkdir -p %[2]s/priv/storage`, *diskMiB*3/4, r.Tree.Dir()))
 	key, err := blob.GenerateKey()
 	r.must(errors.Join(err, r.Write(r.Context(), "priv/storage/vault.enc", string(key))))
 	r.do(Start, 100)
@@ -196,7 +196,7 @@ func BenchmarkS3(b *testing.B) {
 	server.MakeBucket(b, "backups", false)
 	r := newRace(b)
 	r.sh(fmt.Sprintf(`cd %s; printf '\ns3: bucket\n\tendpoint %s\n\tbucket backups\n\taccess-key %s\n' >>storage.cfg
-echo %s >priv/storage/bucket.pw; cp priv/storage/vault.enc priv/storage/bucket.enc`, r.Tree, server.URL, s3test.AccessKey, s3test.SecretKey))
+echo %s >priv/storage/bucket.pw; cp priv/storage/vault.enc priv/storage/bucket.enc`, r.Tree.Dir(), server.URL, s3test.AccessKey, s3test.SecretKey))
 	inBucket := fmt.Sprintf("export RESTIC_REPOSITORY=s3:%s/backups/restic AWS_ACCESS_KEY_ID=%s AWS_SECRET_ACCESS_KEY=%s; ", server.URL, s3test.AccessKey, s3test.SecretKey)
 	restic := scripts["restic"]
 	r.sh(inBucket + restic.create)

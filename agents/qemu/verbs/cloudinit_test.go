@@ -119,7 +119,7 @@ func (n *scene) drive(path, user string) {
 
 // said is what the agent's document says of a VM, as one text.
 func (n *scene) said(vmid uint32) string {
-	text, _ := os.ReadFile(filepath.Join(n.Tree, ".status", n.Path(vmid))) // "" while nothing is said
+	text, _ := os.ReadFile(n.Tree.Path(".status", n.Path(vmid))) // "" while nothing is said
 	return string(text)
 }
 

@@ -23,7 +23,7 @@ func (n *scene) vault() {
 	dir, err := os.MkdirTemp("/dev/shm", "vault-")
 	n.must(err)
 	n.Cleanup(func() { os.RemoveAll(dir) })
-	text, err := os.ReadFile(filepath.Join(n.Tree, "storage.cfg"))
+	text, err := os.ReadFile(n.Tree.Path("storage.cfg"))
 	n.must(err)
 	n.must(n.Write(n.Context(), "storage.cfg", string(text)+"\ndatastore: vault\n\tpath "+dir+"\n"))
 }

@@ -56,7 +56,7 @@ func TestLiveRestoreOntoABlockDevice(t *testing.T) {
 	n.vault()
 	r := race{n, "device"}
 	n.must(os.WriteFile(filepath.Join(n.images, r.image), bytes.Repeat([]byte{0xff}, loopSize), 0o600))
-	device, _ := r.sh(`printf '\nlvm: devices\n\tvgname none\n\tcontent images\n' >>` + n.Tree + `/storage.cfg; losetup --find --show "$0"`)
+	device, _ := r.sh(`printf '\nlvm: devices\n\tvgname none\n\tcontent images\n' >>` + n.Tree.Dir() + `/storage.cfg; losetup --find --show "$0"`)
 	defer r.sh("losetup --detach " + device) // which takes effect when QEMU has ended
 	n.must(os.Symlink(device, n.RunDir+"/vm-101-disk-0"))
 

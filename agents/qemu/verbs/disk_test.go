@@ -117,7 +117,7 @@ func TestDestroyKeepsTheDiskOfAnEarlierGuestInTheTrash(t *testing.T) {
 func TestDestroyPurges(t *testing.T) {
 	n := newNode(t)
 	n.do(Create, 100, blank("scsi0", "local:1")...)
-	n.must(os.MkdirAll(filepath.Join(n.Tree, "ha"), 0o755))
+	n.must(os.MkdirAll(n.Tree.Path("ha"), 0o755))
 	n.must(n.Node.Write(n.Context(), "ha/resources.cfg", "vm: 100\n\tstate stopped\n\nvm: 101\n\tstate started\n"))
 	n.must(n.Node.Write(n.Context(), "ha/rules.cfg", "node-affinity: near\n\tnodes n1\n\tresources vm:100\n\nresource-affinity: apart\n\taffinity negative\n\tresources vm:100,vm:101\n"))
 	n.must(n.Node.Write(n.Context(), "jobs.cfg", "vzdump: x\n\tschedule daily\n\tvmid 100,101\n"))
@@ -130,7 +130,7 @@ func TestDestroyPurges(t *testing.T) {
 		"ha/rules.cfg":     "resource-affinity: apart\n\taffinity negative\n\tresources vm:101\n",
 		"jobs.cfg":         "vzdump: x\n\tschedule daily\n\tvmid 101\n",
 	} {
-		if text, err := os.ReadFile(filepath.Join(n.Tree, file)); string(text) != want || err != nil {
+		if text, err := os.ReadFile(n.Tree.Path(file)); string(text) != want || err != nil {
 			t.Errorf("%s: %q, %v; want %q", file, text, err, want)
 		}
 	}
@@ -209,7 +209,7 @@ func TestTemplateAndClones(t *testing.T) {
 	n.do(Snapshot, 100, "snapname", "old")
 	n.fillDisk("local:100/vm-100-disk-0.qcow2", "two")
 	n.do(Start, 100)
-	rules := filepath.Join(n.Tree, "firewall")
+	rules := n.Tree.Path("firewall")
 	n.must(os.WriteFile(filepath.Join(rules, "101.fw"), []byte("[RULES]\nIN DROP # left over\n"), 0o640))
 	log := n.do(Clone, 100, "newid", "101", "name", "copy", "storage", "other", "format", "raw")
 	if text, err := os.ReadFile(filepath.Join(rules, "101.fw")); !os.IsNotExist(err) {

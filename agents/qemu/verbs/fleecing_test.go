@@ -52,7 +52,7 @@ func TestFleecingOnRealRBD(t *testing.T) {
 	n := &thinScene{scene: newNode(t), allocated: func(name string) int64 {
 		return storagetest.Bytes(t, "rbd du --format json vm/%s | jq '.images[0].used_size'", name)
 	}}
-	storagetest.Sh(t, "cp '%s/ceph.conf' '%s'; mkdir -p '%[2]s/priv/lock'", cluster, n.Tree)
+	storagetest.Sh(t, "cp '%s/ceph.conf' '%s'; mkdir -p '%[2]s/priv/lock'", cluster.Dir(), n.Tree.Dir())
 	n.addStorage("rbd: ceph\n\tpool vm\n\tcontent images\n")
 	n.checkFleecing("ceph")
 

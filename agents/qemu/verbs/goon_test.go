@@ -2,11 +2,8 @@ package verbs
 
 import (
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
-
-	"etcpve/cfs/layout/draft"
 )
 
 // TestNewVMsAreStartedThoughTheAgentDied kills the agents when a new VM is
@@ -31,17 +28,17 @@ func TestNewVMsAreStartedThoughTheAgentDied(t *testing.T) {
 				return strings.Contains(n.claimed(c.verb), "\ncomplete: ") && !strings.Contains(n.conf(103), "lock: create")
 			})
 			kill()
-			if text, err := os.ReadFile(filepath.Join(n.Tree, "power/103")); err == nil {
+			if text, err := os.ReadFile(n.Tree.Path("power/103")); err == nil {
 				t.Fatalf("it was killed too late: power/103 says %q", text)
 			}
 			if c.said != "" {
-				n.must(draft.Save(filepath.Join(n.Tree, "power/103"), []byte(c.said), 0o640))
+				n.must(n.Tree.Save("power/103", []byte(c.said)))
 			}
 			t.Setenv(stallEnv, "")
 			n.spawn()
 			n.until("the end of the task", func() bool { return strings.Contains(n.claimed(c.verb), "\nstatus: ") })
 			n.status(103, c.status)
-			if text, err := os.ReadFile(filepath.Join(n.Tree, "user.cfg")); err != nil || !strings.Contains(string(text), "pool:web::103:") {
+			if text, err := os.ReadFile(n.Tree.Path("user.cfg")); err != nil || !strings.Contains(string(text), "pool:web::103:") {
 				t.Errorf("%q, %v", text, err)
 			}
 			n.has(103, "!lock:")

@@ -21,7 +21,7 @@ import (
 	"etcpve/agents/qemu/prepare/tpm"
 	"etcpve/agents/storage"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/await"
 	"etcpve/fixtures/system"
 	"etcpve/plugins/storage/datastore"
@@ -43,12 +43,12 @@ func TestMain(m *testing.M) {
 	}
 	if where := os.Getenv(agentEnv); where != "" {
 		tree, run, _ := strings.Cut(where, ":")
-		os.Exit(serveNode(tree, run))
+		os.Exit(serveNode(pvefs.At(tree), run))
 	}
 	os.Exit(m.Run())
 }
 
-func placeOf(tree, run string, log *slog.Logger) node.Node {
+func placeOf(tree pvefs.Tree, run string, log *slog.Logger) node.Node {
 	thick, thin := lvmPlugins(run)
 	return node.Node{
 		Files:  conf.Files{Tree: tree, Node: "n1", Kind: layout.QEMU, Locks: filepath.Join(run, "lock")},
@@ -60,10 +60,10 @@ func placeOf(tree, run string, log *slog.Logger) node.Node {
 	}
 }
 
-func serveNode(tree, run string) int {
+func serveNode(tree pvefs.Tree, run string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
-	stalling := draft.WithCheck(ctx, func(path string, _, _ []byte) error {
+	stalling := pvefs.WithCheck(ctx, func(_ pvefs.Tree, path string, _, _ []byte) error {
 		if filepath.Base(path) != os.Getenv(stallEnv) {
 			return nil
 		}
@@ -81,7 +81,7 @@ func serveNode(tree, run string) int {
 func (n *scene) spawn() (kill func()) {
 	n.Helper()
 	agents := exec.Command(os.Args[0], "-test.run=^$")
-	agents.Env = append(os.Environ(), agentEnv+"="+n.Tree+":"+n.RunDir)
+	agents.Env = append(os.Environ(), agentEnv+"="+n.Tree.Dir()+":"+n.RunDir)
 	agents.Stderr = testWriter{n.TB}
 	n.must(agents.Start())
 	n.agents = agents.Process.Pid
@@ -101,7 +101,7 @@ func (n *scene) spawn() (kill func()) {
 func (n *scene) spawnMortal() (died <-chan struct{}) {
 	n.Helper()
 	agents := exec.Command(os.Args[0], "-test.run=^$")
-	agents.Env = append(os.Environ(), agentEnv+"="+n.Tree+":"+n.RunDir)
+	agents.Env = append(os.Environ(), agentEnv+"="+n.Tree.Dir()+":"+n.RunDir)
 	agents.Stderr = testWriter{n.TB}
 	n.must(agents.Start())
 	done := make(chan struct{})
@@ -138,14 +138,14 @@ func (n *scene) drop(kind string, vmid uint32, params ...string) {
 	for i := 0; i+1 < len(params); i += 2 {
 		r.Params[params[i]] = params[i+1]
 	}
-	name := fmt.Sprint("wish-", time.Now().UnixNano())                                         // the same request under the same name would run once
-	n.must(draft.Save(filepath.Join(n.Tree, task.Dir("n1"), name), []byte(r.String()), 0o640)) // whole, or the agent could claim it empty
+	name := fmt.Sprint("wish-", time.Now().UnixNano())                           // the same request under the same name would run once
+	n.must(n.Tree.Save(filepath.Join(task.Dir("n1"), name), []byte(r.String()))) // whole, or the agent could claim it empty
 }
 
 // claimed returns the file of the newest claimed task of a type. An agent that
 // was killed while it wrote leaves a draft with a longer name.
 func (n *scene) claimed(kind string) string {
-	found, _ := filepath.Glob(filepath.Join(n.Tree, task.Dir("n1"), "UPID:*:"+kind+":*@pam:")) // the pattern is well formed
+	found, _ := filepath.Glob(n.Tree.Path(task.Dir("n1"), "UPID:*:"+kind+":*@pam:")) // the pattern is well formed
 	if len(found) == 0 {
 		return ""
 	}

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"etcpve/agents/kit/reconcile"
-	"etcpve/cfs/layout/draft"
 )
 
 const sourceSize = 32 << 20
@@ -58,7 +57,7 @@ func TestAnImportFromARunningVMIsOfOneMomentOrUndone(t *testing.T) {
 	n.end()
 	kill := n.spawn()
 	disk := n.startSource("name", "source")
-	n.must(draft.Save(filepath.Join(n.Tree, "datacenter.cfg"), []byte("bwlimit: clone=1\n"), 0o640))
+	n.must(n.Tree.Save("datacenter.cfg", []byte("bwlimit: clone=1\n")))
 	n.drop(Create, 101, blank("scsi0", "other:0,import-from="+disk)...)
 	n.until("the block job", n.hasBlockJob)
 	kill()

@@ -112,7 +112,7 @@ func TestAMoveEndsItsMirrorAfterTheFileWasRemoved(t *testing.T) {
 		n.must(n.Command(n.Context(), 100, "query-block-jobs", nil, &jobs))
 		return len(jobs) == 1
 	})
-	n.must(os.Remove(filepath.Join(n.Tree, n.Path(100))))
+	n.must(os.Remove(n.Tree.Path(n.Path(100))))
 	n.must(n.Command(n.Context(), 100, "block-job-set-speed", map[string]any{"device": jobs[0].Device, "speed": 0}, nil))
 	n.until("the end of the task", func() bool { return strings.Contains(n.claimed(Move), "\nstatus: ") })
 	if open := n.openImages(100); len(open) != 1 || open[0] != path {

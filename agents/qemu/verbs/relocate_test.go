@@ -19,7 +19,6 @@ import (
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
 	"etcpve/fixtures/mounted"
 )
 
@@ -78,9 +77,9 @@ func (n *scene) withTaskThatHolds(access tasks.Access, work func() error) error 
 	n.must(err)
 	kind := map[tasks.Access]string{tasks.Exclusive: Move, tasks.Shared: Clone}[access]
 	name := fmt.Sprintf("UPID:%s:%08X:%08X:%08X:%s:100:root@pam:", n.Node.Node, process.PID, process.Start, time.Now().Unix(), kind)
-	path := filepath.Join(n.Tree, task.Dir(n.Node.Node), name)
-	n.must(draft.Save(path, []byte("type: "+kind+"\nid: 100\n"), 0o640))
-	defer os.Remove(path)
+	path := filepath.Join(task.Dir(n.Node.Node), name)
+	n.must(n.Tree.Save(path, []byte("type: "+kind+"\nid: 100\n")))
+	defer os.Remove(n.Tree.Path(path))
 	return work()
 }
 
@@ -187,7 +186,7 @@ func TestACloudInitDriveMovesToAnotherFormat(t *testing.T) {
 
 func TestAHibernatedVMDoesNotWaitForItsVolumes(t *testing.T) {
 	n := newNode(t)
-	mounted.ShowMembers(t, n.Tree, `{"nodename": "n1", "cluster": {"quorate": 1}, "nodelist": {"n1": {"online": 1}, "n2": {"online": 1}}}`)
+	mounted.ShowMembers(t, n.Tree.Dir(), `{"nodename": "n1", "cluster": {"quorate": 1}, "nodelist": {"n1": {"online": 1}, "n2": {"online": 1}}}`)
 	n.end()
 	n.must(n.Node.Write(t.Context(), n.Path(100), "lock: suspended\nscsi0: local:100/vm-100-disk-0.raw\n"))
 	_, err := holder.Update(t.Context(), n.Tree, 100, func(r *holding.Record) bool {
@@ -282,7 +281,7 @@ func TestATruncatedImageIsNotCopied(t *testing.T) {
 
 func TestDestroyWarnsOfADiskOnAStorageThatIsNotMounted(t *testing.T) {
 	n := newNode(t)
-	storages, err := os.ReadFile(filepath.Join(n.Tree, "storage.cfg"))
+	storages, err := os.ReadFile(n.Tree.Path("storage.cfg"))
 	n.must(err)
 	n.must(n.Node.Write(t.Context(), "storage.cfg", fmt.Sprintf("%s\ndir: usb\n\tpath %s\n\tcontent images\n\tis_mountpoint 1\n", storages, t.TempDir())))
 	n.must(n.Node.Write(t.Context(), n.Path(100), "scsi0: usb:100/vm-100-disk-0.raw\n"))

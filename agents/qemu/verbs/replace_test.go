@@ -233,7 +233,7 @@ func TestARestoreTellsHAWhetherItHasStartedTheVM(t *testing.T) {
 	n := newNode(t)
 	n.do(Create, 100, blank("scsi0", "local:0.0078125,format=qcow2")...)
 	intact, cannotStart := n.archiveOf(n.conf(100)), n.archiveOf(n.conf(100)+"ide2: local:iso/gone.iso,media=cdrom\n")
-	n.must(os.MkdirAll(filepath.Join(n.Tree, "ha"), 0o755))
+	n.must(os.MkdirAll(n.Tree.Path("ha"), 0o755))
 	for _, c := range []struct{ archive, option, before, want string }{
 		{intact, "start", "stopped", "started"},
 		{intact, "start", "ignored", "ignored"},

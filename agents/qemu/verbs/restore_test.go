@@ -60,7 +60,7 @@ func TestRestoreMakesWhatWasBackedUp(t *testing.T) {
 	n.has(100, "scsi0: local:100/vm-100-disk-1.qcow2,cache=none,size=2M\n", "efidisk0: local:100/vm-100-disk-0.qcow2,efitype=4m,size=528K\n", "ide2: local:100/vm-100-cloudinit.qcow2,media=cdrom\n",
 		"name: other\n", "net0: virtio=BC:24:11:00:00:01", "smbios1: uuid=6e9d7c5e-0001", "!vmgenid: 6e9d7c5e", "vmgenid: ", "!lock:", "!parent:", "!unused0:", "!scsi1:")
 	n.reads("local:100/vm-100-disk-1.qcow2", "one")
-	if text, err := os.ReadFile(filepath.Join(n.Tree, "firewall/100.fw")); string(text) != "[OPTIONS]\nenable: 1\n" || err != nil {
+	if text, err := os.ReadFile(n.Tree.Path("firewall/100.fw")); string(text) != "[OPTIONS]\nenable: 1\n" || err != nil {
 		t.Errorf("%q, %v", text, err)
 	}
 	n.refuse("unable to restore VM 100 - VM 100 already exists on node 'n1'", Restore, 100, "archive", plain)

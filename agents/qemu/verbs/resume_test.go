@@ -13,7 +13,6 @@ import (
 	"etcpve/agents/backup"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/qemu/node"
-	"etcpve/cfs/layout/draft"
 )
 
 // filler is a boot sector that writes 32 KiB after the other to its disk.
@@ -58,7 +57,7 @@ func TestAGuestGoesOnWhenItsStorageHasRoomAgain(t *testing.T) {
 	grow("4m")
 	refused := time.Now().Unix()
 	n.until("the next second, as a file's time has no fractions", func() bool { return time.Now().Unix() > refused })
-	n.must(draft.Save(filepath.Join(n.Tree, "power/100"), []byte("running\n"), 0o640))
+	n.must(n.Tree.Save("power/100", []byte("running\n")))
 	n.until("what the guest writes with the new room", func() bool {
 		var stat unix.Stat_t
 		return unix.Stat(path, &stat) == nil && stat.Blocks*512 > 2<<20

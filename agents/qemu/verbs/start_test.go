@@ -141,19 +141,19 @@ func TestStopLeavesTheWishOfAVMThatIsElsewhere(t *testing.T) {
 	n := newNode(t)
 	n.do(Create, 100, blank()...)
 	n.do(Start, 100)
-	n.must(os.MkdirAll(filepath.Join(n.Tree, "nodes/n2/qemu-server"), 0o755))
-	n.must(os.Rename(filepath.Join(n.Tree, n.Path(100)), filepath.Join(n.Tree, "nodes/n2/qemu-server/100.conf")))
+	n.must(os.MkdirAll(n.Tree.Path("nodes/n2/qemu-server"), 0o755))
+	n.must(os.Rename(n.Tree.Path(n.Path(100)), n.Tree.Path("nodes/n2/qemu-server/100.conf")))
 	n.refuse("Configuration file 'nodes/n3/qemu-server/100.conf' does not exist", Stop, 100, "migratedfrom", "n3")
 	n.do(Stop, 100, "migratedfrom", "n2")
 	n.status(100, "stopped")
-	if text, err := os.ReadFile(filepath.Join(n.Tree, "power/100")); string(text) != "running\n" || err != nil {
+	if text, err := os.ReadFile(n.Tree.Path("power/100")); string(text) != "running\n" || err != nil {
 		t.Errorf("power/100: %q, %v", text, err)
 	}
 }
 
 func TestNewVMsJoinPoolsAndHA(t *testing.T) {
 	n := newNode(t)
-	n.must(os.MkdirAll(filepath.Join(n.Tree, "ha"), 0o755))
+	n.must(os.MkdirAll(n.Tree.Path("ha"), 0o755))
 	const users = "user:a@pve:1:0::::::\n\npool:web:for%20web:9000:local:\npool:db::101::\n\nacl:1:/vms/100:a@pve:PVEVMUser:\nacl:1:/vms/101:a@pve:PVEVMUser:\n"
 	n.must(n.Write(t.Context(), "user.cfg", users))
 	n.must(n.Write(t.Context(), "ha/resources.cfg", "ct: 200\n\tstate started\n"))
@@ -165,7 +165,7 @@ func TestNewVMsJoinPoolsAndHA(t *testing.T) {
 		"user.cfg":         strings.NewReplacer("web:for%20web:9000:", "web:for%20web:9000,100:", "db::101:", "db::101,102:").Replace(users),
 		"ha/resources.cfg": "ct: 200\n\tstate started\n\nvm: 100\n\tstate stopped\n\n",
 	} {
-		if text, err := os.ReadFile(filepath.Join(n.Tree, path)); string(text) != want || err != nil {
+		if text, err := os.ReadFile(n.Tree.Path(path)); string(text) != want || err != nil {
 			t.Errorf("%s: %q, %v; want %q", path, text, err, want)
 		}
 	}
@@ -177,7 +177,7 @@ func TestNewVMsJoinPoolsAndHA(t *testing.T) {
 		"user.cfg":        strings.NewReplacer("db::101:", "db::101,102:", "acl:1:/vms/100:a@pve:PVEVMUser:\n", "").Replace(users),
 		"replication.cfg": "local: 1000-0\n\ttarget n2\n",
 	} {
-		if text, err := os.ReadFile(filepath.Join(n.Tree, path)); string(text) != want || err != nil {
+		if text, err := os.ReadFile(n.Tree.Path(path)); string(text) != want || err != nil {
 			t.Errorf("%s: %q, %v; want %q", path, text, err, want)
 		}
 	}
@@ -185,8 +185,8 @@ func TestNewVMsJoinPoolsAndHA(t *testing.T) {
 
 func TestClonesForOtherNodesNeedSharedDisks(t *testing.T) {
 	n := newNode(t)
-	n.must(os.MkdirAll(filepath.Join(n.Tree, "nodes/n2/qemu-server"), 0o755))
-	text, err := os.ReadFile(filepath.Join(n.Tree, "storage.cfg"))
+	n.must(os.MkdirAll(n.Tree.Path("nodes/n2/qemu-server"), 0o755))
+	text, err := os.ReadFile(n.Tree.Path("storage.cfg"))
 	n.must(err)
 	n.must(n.Write(t.Context(), "storage.cfg", string(text)+"\ndir: nas\n\tpath "+n.images+"/c\n\tcontent images\n\tshared 1\n"))
 	n.do(Create, 100, blank("scsi0", "nas:0.125")...)
@@ -195,7 +195,7 @@ func TestClonesForOtherNodesNeedSharedDisks(t *testing.T) {
 	n.refuse("can't clone to non-shared storage 'local'", Clone, 100, "newid", "200", "target", "n2", "storage", "local")
 	n.refuse("can't clone VM to node 'n2' (VM uses local storage)", Clone, 101, "newid", "200", "target", "n2")
 	n.do(Clone, 100, "newid", "200", "target", "n2")
-	moved, err := os.ReadFile(filepath.Join(n.Tree, "nodes/n2/qemu-server/200.conf"))
+	moved, err := os.ReadFile(n.Tree.Path("nodes/n2/qemu-server/200.conf"))
 	if err != nil || !strings.Contains(string(moved), "scsi0: nas:200/vm-200-disk-0.raw,size=128M\n") || n.conf(200) != "" {
 		t.Errorf("%v: %s", err, moved)
 	}
@@ -207,7 +207,7 @@ func TestResumeWithoutCheck(t *testing.T) {
 	n.do(Create, 100, blank()...)
 	n.do(Start, 100)
 	n.do(Suspend, 100)
-	n.must(os.Remove(filepath.Join(n.Tree, n.Path(100))))
+	n.must(os.Remove(n.Tree.Path(n.Path(100))))
 	n.refuse("Configuration file 'nodes/n1/qemu-server/100.conf' does not exist", Resume, 100)
 	n.do(Resume, 100, "nocheck", "1")
 	n.status(100, "running")
@@ -260,7 +260,7 @@ func TestAFailedStartWithADeviceIsNotRepeated(t *testing.T) {
 		if _, err := n.task(verb, 100, params...); err == nil || !strings.Contains(err.Error(), "this node has no PCI device fffe:ff:1f.7") {
 			t.Errorf("%s: got %v, want the missing device", verb, err)
 		}
-		if text, err := os.ReadFile(filepath.Join(n.Tree, "power/100")); string(text) != "stopped\n" {
+		if text, err := os.ReadFile(n.Tree.Path("power/100")); string(text) != "stopped\n" {
 			t.Errorf("%s: the power file has %q (%v), want stopped", verb, text, err)
 		}
 	}

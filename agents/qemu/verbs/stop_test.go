@@ -2,7 +2,6 @@ package verbs
 
 import (
 	"os"
-	"path/filepath"
 	"testing"
 
 	"etcpve/agents/guest/power"
@@ -16,7 +15,7 @@ func TestStopEndsAStartThatIsUnderWay(t *testing.T) {
 	n.must(err)
 	n.must(n.Write(t.Context(), "storage.cfg", string(storages)+"\ndir: hooks\n\tpath "+dir+"\n\tcontent snippets\n"))
 	// The start goes on as soon as the stop has written the power file.
-	hook := "#!/bin/sh\n[ $2 = pre-start ] || exit 0\ntouch " + dir + "/begun\nuntil grep -q stopped " + filepath.Join(n.Tree, "power/100") + "; do sleep 0.01; done\n"
+	hook := "#!/bin/sh\n[ $2 = pre-start ] || exit 0\ntouch " + dir + "/begun\nuntil grep -q stopped " + n.Tree.Path("power/100") + "; do sleep 0.01; done\n"
 	n.must(os.WriteFile(dir+"/snippets/hook", []byte(hook), 0o755))
 	n.do(Create, 100, blank("hookscript", "hooks:snippets/hook")...)
 	n.must(n.Power(t.Context(), 100, power.Running))

@@ -36,7 +36,7 @@ func TestDestroySparesADiskThatWasTakenOutOfTheFile(t *testing.T) {
 		}
 
 		path, err := n.Catalog.Path("local:" + data)
-		storages, _ := view.Dir(n.Tree).Text("storage.cfg")
+		storages, _ := view.Of(n.Tree).Text("storage.cfg")
 		twin := "\ndir: twin\n\tpath " + strings.TrimSuffix(path, "/images/"+data) + "\n\tcontent images\n" // lists the same files
 		n.must(errors.Join(err, n.Node.Write(t.Context(), "storage.cfg", storages+twin)))
 		n.do(Create, 100, blank("scsi0", "local:1", "scsi1", "local:1")...)
@@ -59,7 +59,7 @@ func TestRenumberPassesOverAnUnusedVolumeThatIsGone(t *testing.T) {
 func TestRenumberWaitsForTheStatusOfAStop(t *testing.T) {
 	n := newNode(t)
 	n.do(Create, 100, blank("scsi0", "local:0.01")...)
-	status := filepath.Join(n.Tree, ".status", n.Path(100))
+	status := n.Tree.Path(".status", n.Path(100))
 	n.must(os.MkdirAll(filepath.Dir(status), 0o755))
 	n.must(os.WriteFile(status, []byte("state: applied\nguest: running\ncurrent: scsi0: local:100/vm-100-disk-0.raw\n"), 0o644))
 	defer time.AfterFunc(500*time.Millisecond, func() { _ = os.Remove(status) }).Stop() // else the task fails

@@ -30,7 +30,7 @@ func newThinScene(t *testing.T) *thinScene {
 }
 
 func (n *scene) addStorage(section string) {
-	text, err := os.ReadFile(n.Tree + "/storage.cfg")
+	text, err := os.ReadFile(n.Tree.Path("storage.cfg"))
 	n.must(err)
 	n.must(n.Node.Write(n.Context(), "storage.cfg", string(text)+"\n"+section))
 }

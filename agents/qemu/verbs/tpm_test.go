@@ -171,7 +171,7 @@ func TestATPMStateThatWasRawGrowsInQcow2(t *testing.T) {
 func TestNewTPMStatesAreRawWhileANodeIsOlder(t *testing.T) {
 	n := newNode(t)
 	const withOlderNode = `{"nodename": "n1", "protocol": 1, "cluster": {"quorate": 1}, "nodelist": {"n1": {"online": 1, "protocol": 1}, "n2": {"online": 1}}}`
-	mounted.ShowMembers(t, n.Tree, withOlderNode)
+	mounted.ShowMembers(t, n.Tree.Dir(), withOlderNode)
 	n.do(Create, 100, blank("tpmstate0", "local:1,version=v2.0,format=qcow2")...)
 	n.has(100, "tpmstate0: local:100/vm-100-disk-0.raw")
 	n.do(Clone, 100, "newid", "101", "format", "qcow2")

@@ -26,6 +26,7 @@ import (
 	"etcpve/agents/qemu/prepare/storages"
 	"etcpve/agents/storage"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/await"
 	"etcpve/fixtures/mounted"
 	"etcpve/fixtures/system"
@@ -48,7 +49,7 @@ func newNode(t testing.TB) *scene {
 			t.Skip(err)
 		}
 	}
-	tree := mounted.Dir(t, "n1")
+	tree := pvefs.At(mounted.Dir(t, "n1"))
 	// A short path, because it is part of socket addresses.
 	run, err := os.MkdirTemp("", "qv")
 	if err != nil {
@@ -57,7 +58,7 @@ func newNode(t testing.TB) *scene {
 	n := &scene{TB: t, images: t.TempDir()}
 	n.Node = placeOf(tree, run, slog.New(slog.NewTextHandler(testWriter{t}, &slog.HandlerOptions{Level: slog.LevelInfo})))
 	for _, path := range []string{"nodes/n1/qemu-server", "nodes/n1/tasks", "power", "firewall"} {
-		n.must(os.MkdirAll(filepath.Join(n.Tree, path), 0o755))
+		n.must(os.MkdirAll(n.Tree.Path(path), 0o755))
 	}
 	n.must(n.Node.Write(n.Context(), "storage.cfg", fmt.Sprintf("dir: local\n\tpath %s/a\n\tcontent images,iso,snippets,import,backup\n\ndir: other\n\tpath %s/b\n\tcontent images\n", n.images, n.images)))
 	t.Cleanup(func() {
@@ -175,7 +176,7 @@ func (n *scene) refuse(want, kind string, vmid uint32, params ...string) {
 }
 
 func (n *scene) conf(vmid uint32) string {
-	content, _ := os.ReadFile(filepath.Join(n.Tree, n.Path(vmid))) // "" if there is none
+	content, _ := os.ReadFile(n.Tree.Path(n.Path(vmid))) // "" if there is none
 	return string(content)
 }
 

@@ -110,11 +110,11 @@ func mayUseStorage(c *method.Call) error {
 
 // add refuses a job without a guest or a target, and notes its source.
 func (d domain) add(ctx context.Context, c *method.Call) error {
-	v, target := view.Dir(d.Tree), c.Values["target"]
+	v, target := view.Of(d.Tree), c.Values["target"]
 	g, found, e1 := v.Locate(vmidOf(c))
 	nodes, e2 := v.List("nodes")
 	jobs, e3 := replica.ReadJobs(v)
-	members, e4 := v.MembersIfMounted()
+	members, e4 := v.Members()
 	if err := cmp.Or(mayUseStorage(c), errors.Join(e1, e2, e3, e4)); err != nil {
 		return err
 	}
@@ -144,7 +144,7 @@ func (d domain) set(ctx context.Context, c *method.Call) error {
 
 // checkMode refuses mode sync for a container, and for a second job of a VM.
 func (d domain) checkMode(c *method.Call) error {
-	v := view.Dir(d.Tree)
+	v := view.Of(d.Tree)
 	g, found, e1 := v.Locate(vmidOf(c))
 	jobs, e2 := replica.ReadJobs(v)
 	switch err := errors.Join(e1, e2); {
@@ -175,7 +175,7 @@ func checkJob(s section.Section) error {
 func (d domain) remove(ctx context.Context, c *method.Call) error {
 	k := d.jobs
 	k.AbsentText, k.Check = "no such job '%s'", nil
-	r, err := replica.Read(view.Dir(d.Tree), vmidOf(c))
+	r, err := replica.Read(view.Of(d.Tree), vmidOf(c))
 	if c.Bool("force") || err == nil && r.Node == "" {
 		return k.Remove(ctx, c)
 	}
@@ -213,7 +213,7 @@ func (d domain) statuses(ctx context.Context, c *method.Call) (any, error) {
 func Gauges(n remote.Node, add func(name, help string, value int64, labels ...string)) {
 	known, _ := n.Statuses() // without the tree there are no metrics at all
 	all, _ := n.JobStatuses()
-	jobs, err := replica.ReadJobs(view.Dir(n.Tree))
+	jobs, err := replica.ReadJobs(view.Of(n.Tree))
 	if err != nil {
 		return
 	}
@@ -324,8 +324,8 @@ func (d domain) scheduleNow(_ context.Context, c *method.Call) (any, error) {
 // copies lists each node that has volumes of a replicated guest, or is to get them.
 func (d domain) copies(_ context.Context, c *method.Call) (any, error) {
 	guests, err := d.Guests()
-	v, all := view.Dir(d.Tree), []method.Record{}
-	members, e := v.MembersIfMounted()
+	v, all := view.Of(d.Tree), []method.Record{}
+	members, e := v.Members()
 	if e != nil {
 		return nil, e
 	}
@@ -408,7 +408,7 @@ func describeCopy(v *view.View, g replication.Guest, node string, live bool) met
 
 func (d domain) states(_ context.Context, c *method.Call) (any, error) {
 	vmid, _ := layout.ParseVMID(c.Values["vmid"]) // the key's rule has checked it
-	r, err := replica.Read(view.Dir(d.Tree), vmid)
+	r, err := replica.Read(view.Of(d.Tree), vmid)
 	all := []method.Record{}
 	nodes := slices.Collect(maps.Keys(r.Copies))
 	for _, p := range r.Pinned {

@@ -46,7 +46,7 @@ func mayVouchForFencing(c *method.Call) error {
 
 // mayRestore authorizes the new guest as a clone with the disks of the state.
 func (d domain) mayRestore(c *method.Call) error {
-	v := view.Dir(d.Tree)
+	v := view.Of(d.Tree)
 	vmid, _ := layout.ParseVMID(c.Values["vmid"]) // their rule has checked them
 	newID, _ := layout.ParseVMID(c.Values["newid"])
 	g, found, err := v.Locate(vmid)

@@ -135,12 +135,12 @@ func Dial(ctx context.Context, n tunnel.Node, target string, say func(format str
 	if err != nil {
 		return nil, err
 	}
-	network, err := Network(view.Dir(n.Tree))
+	network, err := Network(view.Of(n.Tree))
 	if err != nil {
 		return nil, err
 	}
 	for late := time.Now().Add(listenWait); ; {
-		address, err := view.Dir(n.Tree).Text(AddressPath(target))
+		address, err := view.Of(n.Tree).Text(AddressPath(target))
 		if err == nil && address == "" {
 			err = errors.New("its replication agent is not running, or it has an older release")
 		}

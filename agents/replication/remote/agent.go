@@ -307,7 +307,7 @@ func (a *Agent) ended(action Action, err, previous error) {
 
 func (n Node) perform(ctx context.Context, action Action) error {
 	if action.Verb == Forget {
-		if _, found, err := view.Dir(n.Tree).Locate(action.Guest.VMID); err != nil || found || trash.Dir(ctx, n.Tree).KeepsReplication(action.Guest.VMID) {
+		if _, found, err := view.Of(n.Tree).Locate(action.Guest.VMID); err != nil || found || trash.Dir(ctx, n.Tree).KeepsReplication(action.Guest.VMID) {
 			return err
 		}
 		return replica.ForgetPair(n.Tree, action.Guest.VMID)

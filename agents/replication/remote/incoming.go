@@ -32,8 +32,8 @@ var pairID = lazyregexp.New("^" + pairPattern + "$")
 
 // roleFor returns what this cluster has of a pair under a VMID. It refuses the guests of other pairs and of none.
 func (n Node) roleFor(vmid uint32, id string) (role, error) {
-	v := view.Dir(n.Tree)
-	if members, err := v.MembersIfMounted(); err != nil {
+	v := view.Of(n.Tree)
+	if members, err := v.Members(); err != nil {
 		return "", err
 	} else if members.Cluster && !members.Quorate {
 		return "", errors.New("the node has no quorum, so its files may be outdated")
@@ -60,7 +60,7 @@ func (n Node) roleFor(vmid uint32, id string) (role, error) {
 
 // isElsewhere reports whether another node has the guest of a call, and names it in the call.
 func (n Node) isElsewhere(c *method.Call) (bool, error) {
-	g, found, err := view.Dir(n.Tree).Locate(vmidOf(c))
+	g, found, err := view.Of(n.Tree).Locate(vmidOf(c))
 	c.Values["node"] = g.Node
 	return found && g.Node != n.Name, err
 }
@@ -72,7 +72,7 @@ func (n Node) heardFile(vmid uint32) string {
 
 // tellRole answers the source cluster, and notes that it is alive.
 func (n Node) tellRole(_ context.Context, c *method.Call) (any, error) {
-	members, e1 := view.Dir(n.Tree).MembersIfMounted()
+	members, e1 := view.Of(n.Tree).Members()
 	isElsewhere, e2 := n.isElsewhere(c)
 	if err := errors.Join(e1, e2); err != nil {
 		return nil, err
@@ -98,7 +98,7 @@ func (n Node) tellRole(_ context.Context, c *method.Call) (any, error) {
 
 // faultOfStandby says why a standby of this cluster could not be started; "" if it could, or has no copy yet.
 func (n Node) faultOfStandby(vmid uint32) string {
-	v := view.Dir(n.Tree)
+	v := view.Of(n.Tree)
 	g, _, e1 := v.Locate(vmid)
 	r, e2 := replica.Read(v, vmid)
 	if err := cmp.Or(e1, e2); err != nil {
@@ -160,7 +160,7 @@ func (v *visit) serve(ctx context.Context, n Node) error {
 	if _, known := n.Kinds[c.Kind]; c.Protocol != protocolVersion || !known || !pairID.MatchString(c.Pair) {
 		return fmt.Errorf("invalid command of remote replication protocol %d; both clusters need the same release", c.Protocol)
 	}
-	switch g, found, err := view.Dir(n.Tree).Locate(vmid); {
+	switch g, found, err := view.Of(n.Tree).Locate(vmid); {
 	case err != nil:
 		return err
 	case found && g.Kind != c.Kind:
@@ -191,7 +191,7 @@ func (v *visit) resumeFormerPair(ctx context.Context) error {
 	if err != nil || p.Former != v.command.Pair {
 		return err
 	}
-	jobs, e1 := replica.ReadRemoteJobs(view.Dir(v.Tree))
+	jobs, e1 := replica.ReadRemoteJobs(view.Of(v.Tree))
 	r, e2 := v.record()
 	_, hasJob := jobs.ByVMID[v.VMID]
 	switch err := errors.Join(e1, e2); {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -20,8 +19,6 @@ import (
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
 )
 
 func (n Node) jobs() collection.Collection {
@@ -113,7 +110,7 @@ func (n Node) StartTask(ctx context.Context, c *method.Call, node, name string) 
 
 // mayTest refuses a caller who may not use the storages and the bridge of a test guest.
 func (n Node) mayTest(c *method.Call) error {
-	r, err := replica.Read(view.Dir(n.Tree), vmidOf(c))
+	r, err := replica.Read(view.Of(n.Tree), vmidOf(c))
 	for _, own := range r.Copies {
 		for _, volume := range own.Volumes() {
 			id, _, _ := strings.Cut(volume, ":")
@@ -131,7 +128,7 @@ func (n Node) mayTest(c *method.Call) error {
 }
 
 func (n Node) listRemotes(context.Context, *method.Call) (any, error) {
-	v, all := view.Dir(n.Tree), []method.Record{}
+	v, all := view.Of(n.Tree), []method.Record{}
 	files, err := v.List(replica.Dir)
 	for _, file := range files {
 		name, ok := strings.CutSuffix(file, endpointSuffix)
@@ -155,22 +152,22 @@ func (n Node) listRemotes(context.Context, *method.Call) (any, error) {
 }
 
 func (n Node) saveRemote(_ context.Context, c *method.Call) error {
-	if err := replica.MakeDir(n.Tree); err != nil {
+	if err := n.Tree.MkdirAll(replica.Dir); err != nil {
 		return err
 	}
-	return draft.Save(filepath.Join(n.Tree, endpointPath(c.Values["name"])), []byte(c.Values["target-endpoint"]+"\n"), 0o600)
+	return n.Tree.Save(endpointPath(c.Values["name"]), []byte(c.Values["target-endpoint"]+"\n"))
 }
 
 func (n Node) removeRemote(_ context.Context, c *method.Call) error {
 	name := c.Values["name"]
-	jobs, err := replica.ReadRemoteJobs(view.Dir(n.Tree))
+	jobs, err := replica.ReadRemoteJobs(view.Of(n.Tree))
 	for _, j := range jobs.ByVMID {
 		if j.Cluster == name {
 			return fmt.Errorf("remote '%s' is used by the job of guest %d", name, j.VMID)
 		}
 	}
 	if err == nil {
-		err = treefile.Remove(filepath.Join(n.Tree, endpointPath(name)))
+		err = n.Tree.Remove(endpointPath(name))
 	}
 	if errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("remote '%s' does not exist", name)
@@ -180,7 +177,7 @@ func (n Node) removeRemote(_ context.Context, c *method.Call) error {
 
 func (n Node) addJob(ctx context.Context, c *method.Call) error {
 	_, e1 := n.locate(vmidOf(c))
-	_, e2 := readEndpoint(view.Dir(n.Tree), c.Values["remote"])
+	_, e2 := readEndpoint(view.Of(n.Tree), c.Values["remote"])
 	if err := cmp.Or(e1, e2); err != nil {
 		return err
 	}
@@ -189,7 +186,7 @@ func (n Node) addJob(ctx context.Context, c *method.Call) error {
 
 // deleteJob marks a job for removal. One that has never run is removed at once.
 func (n Node) deleteJob(ctx context.Context, c *method.Call) error {
-	g, err := n.readGuest(view.Dir(n.Tree), vmidOf(c))
+	g, err := n.readGuest(view.Of(n.Tree), vmidOf(c))
 	if c.Bool("force") || err == nil && !g.Pair.Source {
 		return n.jobs().Remove(ctx, c)
 	}
@@ -216,7 +213,7 @@ func (n Node) readLog(_ context.Context, c *method.Call) (any, error) {
 }
 
 func (n Node) listGuests(_ context.Context, c *method.Call) (any, error) {
-	w, err := n.read(view.Dir(n.Tree))
+	w, err := n.read(view.Of(n.Tree))
 	all := []method.Record{}
 	for _, g := range w.Guests {
 		if g.Node != "" && c.Can(fmt.Sprint("/vms/", g.VMID), "VM.Audit") {
@@ -254,7 +251,7 @@ func (n Node) describe(g Guest) method.Record {
 
 // JobStatuses describes the jobs of this node's guests in the form of those within the cluster, which monitors read.
 func (n Node) JobStatuses() (all []method.Record, err error) {
-	w, err := n.read(view.Dir(n.Tree))
+	w, err := n.read(view.Of(n.Tree))
 	for _, g := range w.Guests {
 		if g.Node != n.Name || g.Job.ID == "" {
 			continue

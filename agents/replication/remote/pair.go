@@ -3,26 +3,18 @@ package remote
 import (
 	"context"
 	"crypto/rand"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"path/filepath"
 
 	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/replication/schedule"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
-
-// pairVersion is the number of the format of a pair file.
-const pairVersion = 1
 
 // A pair ties a guest to one in another cluster. Which of the two is live is in the guest's record.
 type pair struct {
-	Version int    `json:"version"`
-	ID      string `json:"id"`               // the same in both clusters, and in no other pair
-	Source  bool   `json:"source,omitempty"` // this cluster has the job
+	ID     string `json:"id"`               // the same in both clusters, and in no other pair
+	Source bool   `json:"source,omitempty"` // this cluster has the job
 
 	// Former is the ID of the pair from which this cluster took the guest over, before it gave the guest
 	// a job of its own. The source of that pair may still return and ask.
@@ -38,41 +30,17 @@ type pair struct {
 	State    schedule.State `json:"state,omitzero"`     // of the job
 }
 
-func parsePair(vmid uint32, text string) (p pair, err error) {
-	if text == "" {
-		return p, nil
-	}
-	if err = json.Unmarshal([]byte(text), &p); err == nil && p.Version > pairVersion {
-		err = fmt.Errorf("format %d is that of a newer release; upgrade this node", p.Version)
-	}
-	if err != nil {
-		return pair{}, fmt.Errorf("%s: %w", replica.PairPath(vmid), err)
-	}
-	return p, nil
+func pairRecord(vmid uint32) pvefs.Record[pair] {
+	return pvefs.Record[pair]{Name: replica.PairPath(vmid), Format: 1, Remedy: "restore it from the history", FormatKey: "version", Indent: " "}
 }
 
 // readPair returns a pair without an ID for a guest that has none.
-func readPair(v *view.View, vmid uint32) (pair, error) {
-	text, err := v.Text(replica.PairPath(vmid))
-	if err != nil {
-		return pair{}, err
-	}
-	return parsePair(vmid, text)
-}
+func readPair(v *view.View, vmid uint32) (pair, error) { return pairRecord(vmid).Read(v) }
 
-func (s side) pair() (pair, error) { return readPair(view.Dir(s.Tree), s.VMID) }
+func (s side) pair() (pair, error) { return readPair(view.Of(s.Tree), s.VMID) }
 
 func (s side) updatePair(ctx context.Context, change func(*pair)) error {
-	return draft.Edit(ctx, filepath.Join(s.Tree, replica.PairPath(s.VMID)), 0o600, func(old []byte) ([]byte, error) {
-		p, err := parsePair(s.VMID, string(old))
-		if err != nil {
-			return nil, err
-		}
-		change(&p)
-		p.Version = pairVersion
-		text, err := json.MarshalIndent(p, "", " ")
-		return append(text, '\n'), errors.Join(err, replica.MakeDir(s.Tree))
-	})
+	return pairRecord(s.VMID).Edit(ctx, s.Tree, func(p *pair) error { change(p); return nil })
 }
 
 // state returns the state of the job as a node sees it. A run whose process has died is a failure.

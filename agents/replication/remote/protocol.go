@@ -110,7 +110,7 @@ type peer struct {
 
 // peer returns the other cluster of a job. The caller closes it.
 func (s side) peer(j replica.RemoteJob) (peer, error) {
-	at, e1 := readEndpoint(view.Dir(s.Tree), j.Cluster)
+	at, e1 := readEndpoint(view.Of(s.Tree), j.Cluster)
 	p, e2 := s.pair()
 	if err := errors.Join(e1, e2); err != nil {
 		return peer{}, err

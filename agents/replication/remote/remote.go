@@ -50,7 +50,7 @@ type side struct {
 
 // locate returns a guest of the cluster.
 func (n Node) locate(vmid uint32) (layout.Guest, error) {
-	g, found, err := view.Dir(n.Tree).Locate(vmid)
+	g, found, err := view.Of(n.Tree).Locate(vmid)
 	if err == nil && !found {
 		err = fmt.Errorf("guest %d does not exist", vmid)
 	}
@@ -64,7 +64,7 @@ func (n Node) side(kind layout.Kind, vmid uint32) side {
 	}}
 }
 
-func (s side) record() (replica.Record, error) { return replica.Read(view.Dir(s.Tree), s.VMID) }
+func (s side) record() (replica.Record, error) { return replica.Read(view.Of(s.Tree), s.VMID) }
 
 // lock keeps runs and changes of the guest's role apart.
 func (s side) lock(ctx context.Context) (unlock func(), err error) {

@@ -31,6 +31,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/guestlist"
 	"etcpve/plugins"
 )
@@ -39,16 +40,16 @@ const somePair = "AAAAAAAAAAAAAAAAAAAAAAAAAA"
 
 // newSide returns VM 100 of a node with the storage "disks", in a tree that has some files.
 func newSide(t *testing.T, files map[string]string) side {
-	tree, run := t.TempDir(), t.TempDir()
+	tree, run := pvefs.At(t.TempDir()), t.TempDir()
 	files["storage.cfg"] = "dir: disks\n\tpath " + t.TempDir() + "\n\tcontent images,iso\n"
 	files["nodes/n1/qemu-server/.keep"] = ""
 	for name, text := range files {
-		path := filepath.Join(tree, name)
+		path := tree.Path(name)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o600)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	guestlist.Write(t, tree)
+	guestlist.WriteSingleNode(t, tree)
 	catalog := storage.Catalog{Tree: tree, Node: "n1", Run: host.System{}, Plugins: plugins.Storage(host.System{}, tree), Locks: run}
 	vm := replication.Kind{Job: func(vmid uint32, params map[string]string, log *task.Log) job.Job {
 		return job.Job{Files: conf.Files{Tree: tree, Node: "n1", Kind: layout.QEMU, Locks: run}, Catalog: catalog, VMID: vmid, Params: params, Log: log}
@@ -207,10 +208,10 @@ func TestTheOldSourceLearnsOfAFailoverAfterTheGuestGotANewJob(t *testing.T) {
 	if err := v.resumeFormerPair(t.Context()); err == nil || !strings.Contains(err.Error(), "job of its own") {
 		t.Errorf("a failback beside the new job: got %v, want a refusal", err)
 	}
-	if err := errors.Join(os.Remove(filepath.Join(s.Tree, replica.RemoteFile)), v.resumeFormerPair(t.Context())); err != nil {
+	if err := errors.Join(os.Remove(s.Tree.Path(replica.RemoteFile)), v.resumeFormerPair(t.Context())); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := s.pair(); err != nil || !reflect.DeepEqual(got, pair{Version: 1, ID: somePair}) {
+	if got, err := s.pair(); err != nil || !reflect.DeepEqual(got, pair{ID: somePair}) {
 		t.Errorf("without the new job, the pair is %+v, %v; want the former one", got, err)
 	}
 }
@@ -305,7 +306,7 @@ func TestPlan(t *testing.T) {
 	} {
 		n := newSide(t, c.files).node
 		a := NewAgent(n)
-		w, err := a.Desired(view.Dir(n.Tree), "")
+		w, err := a.Desired(view.Of(n.Tree), "")
 		var got []Verb
 		for _, action := range a.Plan(w, Seen{Now: time.Now(), Scheduler: n.scheduler(nil)}) {
 			got = append(got, action.Verb)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -27,7 +26,6 @@ import (
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
 )
 
 // scheduler returns a scheduler that knows when jobs are due. line gets the lines of their logs too, and may be nil.
@@ -39,7 +37,7 @@ func (n Node) scheduler(line func(string)) schedule.Scheduler {
 
 // job returns the remote replication job of the guest.
 func (s side) job() (replica.RemoteJob, error) {
-	jobs, err := replica.ReadRemoteJobs(view.Dir(s.Tree))
+	jobs, err := replica.ReadRemoteJobs(view.Of(s.Tree))
 	j, found := jobs.ByVMID[s.VMID]
 	if err == nil && !found {
 		err = fmt.Errorf("%s has no job in %s", s.Name(), replica.RemoteFile)
@@ -228,7 +226,7 @@ func (s side) removeJob(ctx context.Context, j replica.RemoteJob, own role) erro
 	}); err != nil {
 		return err
 	}
-	return draft.Edit(ctx, filepath.Join(s.Tree, replica.RemoteFile), 0o640, func(text string) (string, error) {
+	return s.Tree.Edit(ctx, replica.RemoteFile, func(text string) (string, error) {
 		file := section.ParseDocument(text, definitions.RemoteReplication.Bare)
 		err := file.Remove(fmt.Sprint(s.VMID))
 		return file.String(), err

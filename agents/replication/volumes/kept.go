@@ -34,7 +34,7 @@ func CheckRoomBeside(ctx context.Context, guest job.Job, storageID, kept string)
 
 // FindKept returns the volume that a key had on this node before the last takeover, or "".
 func FindKept(ctx context.Context, guest job.Job, key string) (string, error) {
-	r, err := replica.Read(view.Dir(guest.Tree), guest.VMID)
+	r, err := replica.Read(view.Of(guest.Tree), guest.VMID)
 	for _, kept := range slices.Backward(r.Kept[guest.Node]) {
 		if _, err := guest.Catalog.LookUp(ctx, kept); err == nil && strings.HasSuffix(strings.TrimSuffix(kept, path.Ext(kept)), "-"+key) {
 			return kept, nil

@@ -25,15 +25,16 @@ import (
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Options say where consoles are.
 type Options struct {
-	Tree   string // the cluster file system
-	Node   string // the local node
-	Run    string // directory for sockets
-	Guests string // run directory of VMs
-	Path   string // where liblxc finds containers
+	Tree   pvefs.Tree // the cluster file system
+	Node   string     // the local node
+	Run    string     // directory for sockets
+	Guests string     // run directory of VMs
+	Path   string     // where liblxc finds containers
 	Who    *access.Authenticator
 	Log    *slog.Logger
 

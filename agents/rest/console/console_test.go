@@ -45,8 +45,8 @@ func newRig(t *testing.T) *rig {
 	dir, err := os.MkdirTemp("", "console") // sockets have short names
 	tree.Must(err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	o := Options{Tree: tree.Dir, Node: "n1", Run: filepath.Join(dir, "run"), Guests: dir, Who: tree.Who, Log: slog.New(slog.DiscardHandler), Login: []string{"sh", "-i"}}
-	tasks, err := task.New(task.Options{Tree: tree.Dir, Node: "n1", LogDir: filepath.Join(dir, "logs"), Handlers: o.Tasks(), Log: o.Log})
+	o := Options{Tree: tree.Mount, Node: "n1", Run: filepath.Join(dir, "run"), Guests: dir, Who: tree.Who, Log: slog.New(slog.DiscardHandler), Login: []string{"sh", "-i"}}
+	tasks, err := task.New(task.Options{Tree: tree.Mount, Node: "n1", LogDir: filepath.Join(dir, "logs"), Handlers: o.Tasks(), Log: o.Log})
 	tree.Must(err)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
@@ -84,7 +84,7 @@ func (r *rig) open(path, form, headers string) (*websocket.Conn, map[string]stri
 
 func (r *rig) connect(path, headers string, data map[string]string) *websocket.Conn {
 	r.Helper()
-	fingerprint, err := endpoint.NodeFingerprint(r.Tree.Dir, "n1")
+	fingerprint, err := endpoint.NodeFingerprint(r.Tree.Mount, "n1")
 	r.Must(err)
 	host, port, _ := strings.Cut(r.Address, ":")
 	c := endpoint.New(host, port, fingerprint)

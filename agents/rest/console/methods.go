@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
@@ -135,7 +134,7 @@ func (o Options) openVNC(ctx context.Context, c *method.Call, r task.Request) (m
 		return nil, err
 	}
 	answer.Put("password", own)
-	certificate, err := os.ReadFile(filepath.Join(o.Tree, "pve-root-ca.pem"))
+	certificate, err := o.Tree.ReadFile("pve-root-ca.pem")
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
@@ -172,14 +171,14 @@ func (o Options) guest(c *method.Call, kind layout.Kind) (*guest.Section, error)
 		return nil, method.BadParameter(map[string]string{"vmid": "no VMID"})
 	}
 	g := layout.Guest{VMID: vmid, Node: o.Node, Kind: kind}
-	text, err := os.ReadFile(filepath.Join(o.Tree, g.Path()))
+	text, err := o.Tree.ReadFile(g.Path())
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, &method.Refusal{Status: http.StatusInternalServerError, Text: fmt.Sprintf("Configuration file '%s' does not exist", g.Path())}
 	}
 	if err != nil {
 		return nil, err
 	}
-	settings, _ := view.Dir(o.Tree).ParseGuest(kind, vmid, string(text))
+	settings, _ := view.Of(o.Tree).ParseGuest(kind, vmid, string(text))
 	return settings.Main, nil
 }
 

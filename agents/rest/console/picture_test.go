@@ -76,7 +76,7 @@ func TestAShellIsUsedInAViewer(t *testing.T) {
 			v.shows("\x33\x22\x11")
 			r.Must(v.cmd.Process.Kill())
 			r.await("the end of the task", func() bool {
-				f, err := task.Find(r.Tree.Dir, "n1", keyPath, "/nodes/n1")
+				f, err := task.Find(r.Tree.Mount, "n1", keyPath, "/nodes/n1")
 				return err == nil && f.Status == "OK"
 			})
 		})

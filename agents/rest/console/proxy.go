@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"time"
@@ -127,7 +126,7 @@ func (p Proxy) relay(ctx context.Context, c net.Conn, socket string) error {
 	if err != nil {
 		return err
 	}
-	own, err := tls.LoadX509KeyPair(p.certificate(".pem"), p.certificate(".key"))
+	own, err := tls.LoadX509KeyPair(p.Tree.Path(p.certificate(".pem")), p.Tree.Path(p.certificate(".key")))
 	if err != nil {
 		return errors.Join(err, to.Close())
 	}
@@ -153,7 +152,7 @@ func (p Proxy) relay(ctx context.Context, c net.Conn, socket string) error {
 
 // pass leads a client to the proxy of another node, which judges for itself.
 func (p Proxy) pass(ctx context.Context, c net.Conn, small, line string) error {
-	nodes, err := os.ReadDir(filepath.Join(p.Tree, "nodes"))
+	nodes, err := p.Tree.ReadDir("nodes")
 	if err != nil {
 		return err
 	}

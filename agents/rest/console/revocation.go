@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -55,7 +54,7 @@ func (o Options) denial(id, path string) error {
 		return err
 	}
 	rules, e1 := o.Who.Rules()
-	if _, e2 := os.Stat(filepath.Join(o.Tree, ".members")); errors.Join(e1, e2) != nil {
+	if _, e2 := o.Tree.Stat(".members"); errors.Join(e1, e2) != nil {
 		return nil
 	}
 	if strings.HasPrefix(path, "/vms/") {

@@ -79,7 +79,7 @@ func (o Options) viewerFile(c *method.Call, title, password string, port int) (m
 	if err != nil {
 		return nil, err
 	}
-	authority, err := os.ReadFile(filepath.Join(o.Tree, "pve-root-ca.pem"))
+	authority, err := o.Tree.ReadFile("pve-root-ca.pem")
 	if err != nil {
 		return nil, err
 	}
@@ -124,13 +124,13 @@ var attributes = map[string]string{"2.5.4.3": "CN", "2.5.4.6": "C", "2.5.4.7": "
 // subject names this node as its certificate does: clients compare it, since the host that
 // they are told is a ticket.
 func (o Options) subject() (string, error) {
-	text, err := os.ReadFile(o.certificate(".pem"))
+	text, err := o.Tree.ReadFile(o.certificate(".pem"))
 	if err != nil {
 		return "", err
 	}
 	block, _ := pem.Decode(text)
 	if block == nil {
-		return "", fmt.Errorf("%s: the file contains no PEM-encoded certificate", o.certificate(".pem"))
+		return "", fmt.Errorf("%s: the file contains no PEM-encoded certificate", o.Tree.Path(o.certificate(".pem")))
 	}
 	is, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
@@ -147,5 +147,5 @@ func (o Options) subject() (string, error) {
 
 // certificate is a file of the certificate that the cluster's authority gave this node.
 func (o Options) certificate(ending string) string {
-	return filepath.Join(o.Tree, "nodes", o.Node, "pve-ssl"+ending)
+	return filepath.Join("nodes", o.Node, "pve-ssl"+ending)
 }

@@ -27,6 +27,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/rest"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/guestlist"
 )
 
@@ -40,8 +41,8 @@ const (
 // A Tree is one with the node n1 and these people.
 type Tree struct {
 	testing.TB
-	Dir string
-	Who *access.Authenticator
+	Mount pvefs.Tree
+	Who   *access.Authenticator
 
 	listsGuests bool // Put keeps .vmlist, which a mount does itself
 }
@@ -53,7 +54,7 @@ func NewTree(t testing.TB) *Tree {
 	if err := os.WriteFile(filepath.Join(dir, ".members"), []byte(`{"nodename":"n1","version":0}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	guestlist.Write(t, dir)
+	guestlist.Write(t, pvefs.At(dir))
 	s := In(t, dir)
 	s.listsGuests = true
 	return s
@@ -62,12 +63,12 @@ func NewTree(t testing.TB) *Tree {
 // In brings the people into a tree that is there.
 func In(t testing.TB, dir string) *Tree {
 	t.Helper()
-	s := &Tree{TB: t, Dir: dir}
-	s.Who = access.NewAuthenticator(s.Dir)
+	s := &Tree{TB: t, Mount: pvefs.At(dir)}
+	s.Who = access.NewAuthenticator(s.Mount)
 	s.Put("user.cfg", "user:ann@pve:1:0:\ntoken:ann@pve!ci:0:0:\ntoken:root@pam!ci:0:0:\nacl:1:/vms/100:ann@pve:PVEVMAdmin:\n")
 	s.Put("priv/token.cfg", "ann@pve!ci 1-1\nroot@pam!ci 2-2\n")
 	s.Put("pve-www.key", "a key\n")
-	s.Must(os.MkdirAll(filepath.Join(s.Dir, "nodes/n1/tasks"), 0o755))
+	s.Must(s.Mount.MkdirAll("nodes/n1/tasks"))
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	s.Must(err)
 	public, err := x509.MarshalPKIXPublicKey(&key.PublicKey)
@@ -107,18 +108,18 @@ func (s *Tree) Must(err error) {
 // Put writes a file of the tree.
 func (s *Tree) Put(name, content string) {
 	s.Helper()
-	path := filepath.Join(s.Dir, name)
+	path := s.Mount.Path(name)
 	s.Must(os.MkdirAll(filepath.Dir(path), 0o755))
 	s.Must(os.WriteFile(path, []byte(content), 0o600))
 	if _, isGuest := layout.GuestOf(name); isGuest && s.listsGuests {
-		guestlist.Write(s, s.Dir)
+		guestlist.Write(s, s.Mount)
 	}
 }
 
 // Read returns a file of the tree.
 func (s *Tree) Read(name string) string {
 	s.Helper()
-	text, err := os.ReadFile(filepath.Join(s.Dir, name))
+	text, err := s.Mount.ReadFile(name)
 	s.Must(err)
 	return string(text)
 }
@@ -136,7 +137,7 @@ func (s *Tree) Serve(methods []method.Method, with ...func(*rest.Options)) *Serv
 	s.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	s.Must(err)
-	o := rest.Options{Tree: s.Dir, Node: "n1", Who: s.Who, Methods: methods, Log: slog.New(slog.DiscardHandler)}
+	o := rest.Options{Tree: s.Mount, Node: "n1", Who: s.Who, Methods: methods, Log: slog.New(slog.DiscardHandler)}
 	for _, change := range with {
 		change(&o)
 	}
@@ -148,7 +149,7 @@ func (s *Tree) Serve(methods []method.Method, with ...func(*rest.Options)) *Serv
 		cancel()
 		s.Must(<-done)
 	})
-	fingerprint, err := endpoint.NodeFingerprint(s.Dir, "n1")
+	fingerprint, err := endpoint.NodeFingerprint(s.Mount, "n1")
 	s.Must(err)
 	return &Server{Address: l.Addr().String(), t: s, base: "https://" + l.Addr().String(), client: endpoint.New("127.0.0.1", "0", fingerprint).HTTP()}
 }

@@ -12,14 +12,13 @@ import (
 	"io/fs"
 	"maps"
 	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"etcpve/agents/kit/fetch"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/section"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 //go:embed builtin.cfg
@@ -33,8 +32,8 @@ type Image struct {
 }
 
 // List returns the images of a cluster, sorted by name.
-func List(tree string) ([]Image, error) {
-	own, err := treefile.ReadFile(filepath.Join(tree, definitions.CloudImagesFile))
+func List(tree pvefs.Tree) ([]Image, error) {
+	own, err := tree.ReadFile(definitions.CloudImagesFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -57,7 +56,7 @@ func List(tree string) ([]Image, error) {
 }
 
 // Find returns the image with a name.
-func Find(tree, name string) (Image, error) {
+func Find(tree pvefs.Tree, name string) (Image, error) {
 	all, err := List(tree)
 	if err != nil {
 		return Image{}, err
@@ -70,7 +69,7 @@ func Find(tree, name string) (Image, error) {
 }
 
 // CurrentChecksum returns the checksum of the file that is now at the image's URL, as ALGORITHM:HEX.
-func (i Image) CurrentChecksum(ctx context.Context, tree string) (string, error) {
+func (i Image) CurrentChecksum(ctx context.Context, tree pvefs.Tree) (string, error) {
 	if pinned.MatchString(i.Checksum) {
 		return strings.ToLower(i.Checksum), nil
 	}

@@ -16,6 +16,7 @@ import (
 	"etcpve/agents/kit/fetch/fetchtest"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestMain(m *testing.M) { os.Exit(fetchtest.RunTrustingTLS(m)) }
@@ -24,7 +25,7 @@ func TestBuiltinImagesAreValidAndVerifiedOverHTTPS(t *testing.T) {
 	if refused, warnings := format.Check(definitions.CloudImagesFile, []byte(builtin)); refused != nil || warnings != nil {
 		t.Errorf("got %v and %v, want no problem", refused, warnings)
 	}
-	all, err := List(t.TempDir())
+	all, err := List(pvefs.At(t.TempDir()))
 	if err != nil || len(all) != strings.Count(builtin, "\nimage: ") {
 		t.Fatalf("got %v, %v; want each image once", all, err)
 	}
@@ -36,9 +37,9 @@ func TestBuiltinImagesAreValidAndVerifiedOverHTTPS(t *testing.T) {
 }
 
 func TestTheFileAddsReplacesAndHides(t *testing.T) {
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	const keys = "\turl http://192.0.2.1/a.img\n\tchecksum https://192.0.2.1/SHA256SUMS\n\n"
-	if err := os.WriteFile(filepath.Join(tree, definitions.CloudImagesFile), []byte("image: debian/13\n"+keys+"image: own/1\n"+keys+"hidden: debian/12\n"), 0o644); err != nil {
+	if err := os.WriteFile(tree.Path(definitions.CloudImagesFile), []byte("image: debian/13\n"+keys+"image: own/1\n"+keys+"hidden: debian/12\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	all, err := List(tree)
@@ -59,7 +60,7 @@ func TestTheFileAddsReplacesAndHides(t *testing.T) {
 }
 
 func TestChecksumsAreTakenFromPublishedLists(t *testing.T) {
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	dir, plainURL := fetchtest.Mirror(t, tree)
 	script := exec.Command("sh", "-ec", `printf other >a.img.manifest; printf other >0a.img; printf disk >a.img
 		sha256sum 0a.img a.img.manifest a.img >plain; sha256sum -b 0a.img a.img >binary; sha512sum 0a.img ./a.img | sed 's/$/\r/' >crlf

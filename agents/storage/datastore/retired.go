@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 
 	"etcpve/agents/storage/datastore/blob"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Keys are encryption keys by their fingerprints.
@@ -13,11 +13,11 @@ type Keys map[string]*blob.Key
 
 // RetiredKeys returns the keys that a storage had before its present one. It leaves out files that
 // cannot be read: a backup that needs such a key names its fingerprint.
-func RetiredKeys(tree, storage string) Keys {
+func RetiredKeys(tree pvefs.Tree, storage string) Keys {
 	keys := Keys{}
-	names, _ := fs.Glob(treefile.DirFS(tree), "priv/storage/"+storage+".enc.*") // an ID has no special characters
+	names, _ := fs.Glob(tree, "priv/storage/"+storage+".enc.*") // an ID has no special characters
 	for _, name := range names {
-		text, _ := treefile.ReadFile(filepath.Join(tree, name))
+		text, _ := tree.ReadFile(name)
 		// The pattern also matches the keys of a storage that is called ID.enc.
 		if key, err := blob.ParseKey(text); err == nil && filepath.Base(name) == storage+".enc."+key.ShortFingerprint() {
 			keys[key.Fingerprint()] = key

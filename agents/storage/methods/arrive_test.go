@@ -29,7 +29,7 @@ func await(t *testing.T, tree *resttest.Tree, body string) string {
 		return body
 	}
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-		f, err := task.Named(tree.Dir, "n1", answer.Data)
+		f, err := task.Named(tree.Mount, "n1", answer.Data)
 		tree.Must(err)
 		if f.Status != "" {
 			return f.Status
@@ -42,7 +42,7 @@ func await(t *testing.T, tree *resttest.Tree, body string) string {
 // TestFilesAreUploaded in parts of a form, the parameters first.
 func TestFilesAreUploaded(t *testing.T) {
 	tree, s := serve(t)
-	tree.Put("storage.cfg", "dir: one\n\tpath "+filepath.Join(tree.Dir, "one")+"\n\tcontent iso\n")
+	tree.Put("storage.cfg", "dir: one\n\tpath "+tree.Mount.Path("one")+"\n\tcontent iso\n")
 	content := bytes.Repeat([]byte("0123456789abcdef"), 1<<18) // more than any other body may have
 	sum := fmt.Sprintf("%x", md5.Sum(content))
 	upload := func(who, kind, name, sum string) string {
@@ -74,14 +74,14 @@ func TestFilesAreUploaded(t *testing.T) {
 	if tree.Read("one/template/iso/a_b.iso") != string(content) {
 		t.Error("other content")
 	}
-	if left, _ := filepath.Glob(filepath.Join(tree.Dir, "one/template/iso/.*")); len(left) > 0 {
+	if left, _ := filepath.Glob(tree.Mount.Path("one/template/iso/.*")); len(left) > 0 {
 		t.Errorf("left behind: %v", left)
 	}
 }
 
 func TestFilesAreDownloaded(t *testing.T) {
 	tree, s := serve(t)
-	tree.Put("storage.cfg", "dir: one\n\tpath "+filepath.Join(tree.Dir, "one")+"\n\tcontent iso\n")
+	tree.Put("storage.cfg", "dir: one\n\tpath "+tree.Mount.Path("one")+"\n\tcontent iso\n")
 	lzop := exec.Command("lzop")
 	lzop.Stdin = strings.NewReader("hello")
 	packed, err := lzop.Output()

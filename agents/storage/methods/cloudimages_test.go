@@ -16,8 +16,8 @@ import (
 
 func TestCloudImagesAreListedAndDownloaded(t *testing.T) {
 	tree, s := serve(t)
-	tree.Put("storage.cfg", "dir: one\n\tpath "+filepath.Join(tree.Dir, "one")+"\n\tcontent import\n")
-	mirror, url := fetchtest.Mirror(t, tree.Dir)
+	tree.Put("storage.cfg", "dir: one\n\tpath "+tree.Mount.Path("one")+"\n\tcontent import\n")
+	mirror, url := fetchtest.Mirror(t, tree.Mount)
 	script := exec.Command("sh", "-ec", "qemu-img create -q -f qcow2 box.img 1M; xz box.img")
 	script.Dir = mirror
 	if out, err := script.CombinedOutput(); err != nil {
@@ -44,8 +44,8 @@ func TestCloudImagesAreListedAndDownloaded(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", c[1], got, c[2])
 		}
 	}
-	want := []string{filepath.Join(tree.Dir, "one/import", file)}
-	if got, _ := filepath.Glob(filepath.Join(tree.Dir, "one/import/*")); !slices.Equal(got, want) {
+	want := []string{tree.Mount.Path("one/import", file)}
+	if got, _ := filepath.Glob(tree.Mount.Path("one/import/*")); !slices.Equal(got, want) {
 		t.Fatalf("got the files %v, want %v", got, want)
 	}
 	if out, err := exec.Command("qemu-img", "check", "-f", "qcow2", want[0]).CombinedOutput(); err != nil {

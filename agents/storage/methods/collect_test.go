@@ -20,7 +20,7 @@ func TestTheDailyCollectionGivesWayToARunningOne(t *testing.T) {
 	tree.Must(err)
 	defer release()
 	daily := task.Request{Type: storage.CollectTask, ID: "two", User: user.Root, Params: map[string]string{"storage": "two", "skip-if-running": "1"}}
-	if err := (task.Asking{Tree: tree.Dir, Node: "n1"}).Do(t.Context(), daily); err != nil {
+	if err := (task.Asking{Tree: tree.Mount, Node: "n1"}).Do(t.Context(), daily); err != nil {
 		t.Errorf("the daily collection failed with %q, want it to be skipped", err)
 	}
 	_, body := s.Ask("POST", "/api2/json/etcpve/nodes/n1/storage/two/collect", resttest.Root, nil)

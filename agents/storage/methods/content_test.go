@@ -14,7 +14,7 @@ func TestSpecificContentTypesRestrictNewVolumes(t *testing.T) {
 	tree.Put("nodes/n1/qemu-server/100.conf", "memory: 16\n")
 	tree.Put("nodes/n1/lxc/101.conf", "memory: 16\n")
 	for _, content := range []string{"vm-vol", "vm-state", "ct-vol"} {
-		s.Want([][3]string{{"POST /storage type=dir&storage=" + content + "&content=" + content + "&path=" + tree.Dir + "/" + content, `{"storage":`, ""}})
+		s.Want([][3]string{{"POST /storage type=dir&storage=" + content + "&content=" + content + "&path=" + tree.Mount.Dir() + "/" + content, `{"storage":`, ""}})
 		for file, kind := range map[string]string{"vm-100-disk-0.raw": "vm-vol", "vm-100-state-a.raw": "vm-state", "vm-101-disk-0.raw": "ct-vol"} {
 			vmid, want := file[3:6], fmt.Sprintf(`null,"message":"storage '%s' does not support content-type`, content)
 			if kind == content {
@@ -35,7 +35,7 @@ func TestSpecificContentTypesRestrictNewVolumes(t *testing.T) {
 
 func TestGeneralContentTypesIncludeTheSpecificOnes(t *testing.T) {
 	tree, s := serve(t)
-	tree.Put("storage.cfg", "dir: one\n\tpath "+tree.Dir+"/one\n\tcontent images,rootdir\n")
+	tree.Put("storage.cfg", "dir: one\n\tpath "+tree.Mount.Dir()+"/one\n\tcontent images,rootdir\n")
 	tree.Put("nodes/n1/lxc/101.conf", "memory: 16\n")
 	for _, file := range []string{"100/vm-100-disk-0.raw", "100/vm-100-state-a.raw", "101/vm-101-disk-0.raw"} {
 		tree.Put("one/images/"+file, "x")

@@ -15,7 +15,6 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
 )
 
 func (d domain) set(ctx context.Context, c *method.Call) (any, error) {
@@ -122,7 +121,7 @@ func settled(key, value string) (string, error) {
 // and directories.
 func (d domain) edit(ctx context.Context, c *method.Call, change func(*section.Document) error) error {
 	return lock.With(ctx, d.Tree, lock.File(storage.File), func(ctx context.Context) error {
-		return draft.Edit(ctx, filepath.Join(d.Tree, storage.File), 0o640, func(text string) (string, error) {
+		return d.Tree.Edit(ctx, storage.File, func(text string) (string, error) {
 			if digest := c.Values["digest"]; digest != "" && digest != layout.Digest(text) {
 				return "", errors.New("detected modified configuration - file changed by other user? Try again")
 			}

@@ -16,7 +16,7 @@ import (
 
 func TestFilesOfBackupsAreServed(t *testing.T) {
 	tree, s := serve(t)
-	at := filepath.Join(tree.Dir, "one")
+	at := tree.Mount.Path("one")
 	s.Want([][3]string{{"POST /storage type=dir&storage=one&content=backup&path=" + at, `{"storage"`, ""}})
 	dump, root := filepath.Join(at, "dump"), t.TempDir()
 	tree.Must(os.MkdirAll(dump, 0o755))

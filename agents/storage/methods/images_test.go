@@ -33,7 +33,7 @@ func TestStoragesListTheirFormats(t *testing.T) {
 
 func TestOnlyRealImagesAreUploadedOrDownloaded(t *testing.T) {
 	tree, s := serve(t)
-	tree.Put("storage.cfg", "dir: one\n\tpath "+filepath.Join(tree.Dir, "one")+"\n\tcontent import\n")
+	tree.Put("storage.cfg", "dir: one\n\tpath "+tree.Mount.Path("one")+"\n\tcontent import\n")
 	files := t.TempDir()
 	create := exec.Command("sh", "-ec", `echo text | tee text.qcow2 text.vmdk >text.raw
 cp text.raw plain.img; gzip <text.raw >text2.qcow2.gz; cp text.raw text3.raw.xz
@@ -68,7 +68,7 @@ qemu-img create -q -f qcow2 good.qcow2 1M; qemu-img create -q -f qcow2 -b good.q
 			}
 		}
 	}
-	entries, err := os.ReadDir(filepath.Join(tree.Dir, "one/import"))
+	entries, err := os.ReadDir(tree.Mount.Path("one/import"))
 	tree.Must(err)
 	var got []string
 	for _, e := range entries {
@@ -88,7 +88,7 @@ qemu-img create -q -f qcow2 good.qcow2 1M; qemu-img create -q -f qcow2 -b good.q
 // TestARawImageInUseIsCopied on its own node, as the CSI driver does for a snapshot.
 func TestARawImageInUseIsCopied(t *testing.T) {
 	tree, _ := serve(t)
-	root := filepath.Join(tree.Dir, "one")
+	root := tree.Mount.Path("one")
 	tree.Put("storage.cfg", "dir: one\n\tpath "+root+"\n\tcontent images\n")
 	content := strings.Repeat("data", 1<<18)
 	tree.Put("one/images/100/vm-100-disk-0.raw", content)
@@ -101,7 +101,7 @@ func TestARawImageInUseIsCopied(t *testing.T) {
 	defer func() { tree.Must(errors.Join(input.Close(), writer.Wait())) }()
 	_, err = output.Read(make([]byte, 1)) // its prompt: the image is open and locked
 	tree.Must(err)
-	tree.Must(task.Ask(t.Context(), tree.Dir, "n1", task.Request{Type: copyTask, Params: map[string]string{"volume": "one:100/vm-100-disk-0.raw", keyTarget: "one:100/vm-100-copy.raw"}}))
+	tree.Must(task.Ask(t.Context(), tree.Mount, "n1", task.Request{Type: copyTask, Params: map[string]string{"volume": "one:100/vm-100-disk-0.raw", keyTarget: "one:100/vm-100-copy.raw"}}))
 	if tree.Read("one/images/100/vm-100-copy.raw") != content {
 		t.Error("the copy differs from the image")
 	}

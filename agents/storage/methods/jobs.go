@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // PullJobs returns the kind of job that copies backups between datastores.
@@ -34,7 +35,7 @@ func storageJobs(c storage.Catalog, taskType string, keys []string) jobs.Kind {
 	kind.Remarks = func(all []jobs.Job) ([]reconcile.Line, error) { return warnOfOtherNodes(c.Tree, all, kind.Deletes) }
 	kind.Request = func(j jobs.Job) (*task.Request, error) {
 		// The run would stay due, and start the moment that a removed node continues alone.
-		if m, err := view.Dir(c.Tree).Members(); err != nil || kind.Deletes && m.Cluster && !m.Quorate {
+		if m, err := view.Of(c.Tree).Members(); err != nil || kind.Deletes && m.Cluster && !m.Quorate {
 			return nil, err
 		}
 		all, _, err := storage.ReadConfigs(c.Tree)
@@ -44,7 +45,7 @@ func storageJobs(c storage.Catalog, taskType string, keys []string) jobs.Kind {
 		may := func(node string) bool { return mayRun(j, all, node) }
 		runsHere := may(c.Node)
 		if kind.Deletes || localSource(j, all) == nil {
-			runsHere, err = reconcile.IsFirstNode(view.Dir(c.Tree), c.Node, may)
+			runsHere, err = reconcile.IsFirstNode(view.Of(c.Tree), c.Node, may)
 		}
 		if err != nil || !runsHere {
 			return nil, err
@@ -76,11 +77,11 @@ func localSource(j jobs.Job, storages []*storage.Config) *storage.Config {
 }
 
 // warnOfOtherNodes warns of jobs that name no node, and yet leave out the backups of some nodes.
-func warnOfOtherNodes(tree string, all []jobs.Job, runOnOneNode bool) (lines []reconcile.Line, err error) {
+func warnOfOtherNodes(tree pvefs.Tree, all []jobs.Job, runOnOneNode bool) (lines []reconcile.Line, err error) {
 	if len(all) == 0 {
 		return nil, nil
 	}
-	cluster, err := view.Dir(tree).Members()
+	cluster, err := view.Of(tree).Members()
 	if err != nil {
 		return nil, err
 	}

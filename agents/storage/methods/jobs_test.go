@@ -2,17 +2,16 @@ package methods
 
 import (
 	"bytes"
-	"path/filepath"
 	"testing"
 
 	"etcpve/agents/kit/jobs"
 	"etcpve/agents/storage"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestANodeWithoutQuorumSkipsAPruneJob(t *testing.T) {
-	tree := fourNodes(t)
-	err := draft.Edit(t.Context(), filepath.Join(tree, ".members"), 0o600, func(text []byte) ([]byte, error) {
+	tree := pvefs.At(fourNodes(t))
+	err := tree.Edit(t.Context(), ".members", func(text []byte) ([]byte, error) {
 		return bytes.Replace(text, []byte(`"quorate":1`), []byte(`"quorate":0`), 1), nil
 	})
 	if err != nil {

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -18,7 +17,6 @@ import (
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
 )
 
 // A domain is the functions of the methods.
@@ -150,7 +148,7 @@ func (d domain) config(id string) (*storage.Config, string, error) {
 
 // configs returns all storages, and the digest of the file that defines them.
 func (d domain) configs() ([]*storage.Config, string, error) {
-	text, err := treefile.ReadFile(filepath.Join(d.Tree, storage.File))
+	text, err := d.Tree.ReadFile(storage.File)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, "", err
 	}

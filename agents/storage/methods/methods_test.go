@@ -65,10 +65,10 @@ func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
 func serve(t *testing.T) (*resttest.Tree, *resttest.Server) {
 	t.Helper()
 	tree := resttest.NewTree(t)
-	c := storage.Catalog{Tree: tree.Dir, Node: "n1", Locks: t.TempDir(), Run: host.System{}, Plugins: map[string]storage.Plugin{"dir": dir.Plugin{Run: host.System{}}, "datastore": datastore.New(tree.Dir)}}
+	c := storage.Catalog{Tree: tree.Mount, Node: "n1", Locks: t.TempDir(), Run: host.System{}, Plugins: map[string]storage.Plugin{"dir": dir.Plugin{Run: host.System{}}, "datastore": datastore.New(tree.Mount)}}
 	handlers := c.Handlers()
 	maps.Copy(handlers, Tasks(c))
-	agent, err := task.New(task.Options{Tree: tree.Dir, Node: "n1", LogDir: filepath.Join(tree.Dir, "logs"), Handlers: handlers, Log: slog.New(slog.DiscardHandler)})
+	agent, err := task.New(task.Options{Tree: tree.Mount, Node: "n1", LogDir: tree.Mount.Path("logs"), Handlers: handlers, Log: slog.New(slog.DiscardHandler)})
 	tree.Must(err)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
@@ -83,7 +83,7 @@ func serve(t *testing.T) (*resttest.Tree, *resttest.Server) {
 func TestStoragesAreDefined(t *testing.T) {
 	tree, s := serve(t)
 	denied := `null,"message":"Permission check failed (/storage, Datastore.Allocate)"`
-	at := filepath.Join(tree.Dir, "one")
+	at := tree.Mount.Path("one")
 	s.Want([][3]string{
 		{"POST /storage type=dir&storage=one&content=images,backup&shared=1&path=" + at, `{"storage":"one","type":"dir"}}`, denied},
 		{"POST /storage type=dir&storage=one&path=" + at, `null,"message":"`, ""},
@@ -103,14 +103,14 @@ func TestStoragesAreDefined(t *testing.T) {
 		map[string][]string{"type": {"rbd"}, "storage": {"two"}, "pool": {"x"}, "monhost": {"192.0.2.1"}, "keyring": {"/etc/passwd"}}); strings.Contains(body, "no such file") {
 		t.Error(body)
 	}
-	if text, err := os.ReadFile(filepath.Join(tree.Dir, "priv/ceph/two.keyring")); err == nil && strings.Contains(string(text), "root:") {
+	if text, err := os.ReadFile(tree.Mount.Path("priv/ceph/two.keyring")); err == nil && strings.Contains(string(text), "root:") {
 		t.Errorf("%s", text)
 	}
 }
 
 func TestVolumesComeAndGo(t *testing.T) {
 	tree, s := serve(t)
-	at := filepath.Join(tree.Dir, "one")
+	at := tree.Mount.Path("one")
 	tree.Put("storage.cfg", "dir: one\n\tpath "+at+"\n\tcontent images,backup,iso\n")
 	tree.Put("user.cfg", tree.Read("user.cfg")+"acl:1:/storage/one:ann@pve:PVEDatastoreUser:\n")
 	tree.Put("one/template/iso/a.iso", "12345")
@@ -140,8 +140,8 @@ func TestVolumesComeAndGo(t *testing.T) {
 // TestBackupsAreChecked reads a backup that is sound, and then is not.
 func TestBackupsAreChecked(t *testing.T) {
 	tree, s := serve(t)
-	tree.Put("storage.cfg", "dir: one\n\tpath "+tree.Dir+"/one\n\tcontent backup\n\ndatastore: two\n\tpath "+tree.Dir+"/two\n")
-	c := storage.Catalog{Tree: tree.Dir, Node: "n1", Plugins: map[string]storage.Plugin{"datastore": datastore.New(tree.Dir)}}
+	tree.Put("storage.cfg", "dir: one\n\tpath "+tree.Mount.Dir()+"/one\n\tcontent backup\n\ndatastore: two\n\tpath "+tree.Mount.Dir()+"/two\n")
+	c := storage.Catalog{Tree: tree.Mount, Node: "n1", Plugins: map[string]storage.Plugin{"datastore": datastore.New(tree.Mount)}}
 	store, _, err := c.Depot(t.Context(), "two", "root@pam")
 	tree.Must(err)
 	b, err := deposit.Create(t.Context(), store, deposit.Snapshot{Type: "vm", ID: "100", Time: time.Unix(1e9, 0)}, nil)
@@ -179,7 +179,7 @@ func TestBackupsAreChecked(t *testing.T) {
 
 func TestBackupsArePruned(t *testing.T) {
 	tree, s := serve(t)
-	at := filepath.Join(tree.Dir, "one")
+	at := tree.Mount.Path("one")
 	tree.Put("storage.cfg", "dir: one\n\tpath "+at+"\n\tcontent backup\n")
 	tree.Must(os.MkdirAll(filepath.Join(at, "dump"), 0o755))
 	old, kept, other := "vzdump-qemu-100-2026_01_01-00_00_00.vma", "vzdump-qemu-100-2026_01_02-00_00_00.vma", "vzdump-lxc-101-2026_01_01-00_00_00.tar"
@@ -213,7 +213,7 @@ func TestBackupsArePruned(t *testing.T) {
 func TestPruningAStorageIncludesTheBackupsOfTheCluster(t *testing.T) {
 	tree, s := serve(t)
 	tree.Put("storage.cfg", "datastore: two\n\tpath "+memory.Dir(t)+"\n")
-	c := storage.Catalog{Tree: tree.Dir, Node: "n1", Plugins: map[string]storage.Plugin{"datastore": datastore.New(tree.Dir)}}
+	c := storage.Catalog{Tree: tree.Mount, Node: "n1", Plugins: map[string]storage.Plugin{"datastore": datastore.New(tree.Mount)}}
 	store, _, err := c.Depot(t.Context(), "two", "root@pam")
 	tree.Must(err)
 	for n, id := range []string{"etcpve-n1", "etcpve-n2", "etcpve-n2", "laptop", "laptop"} {
@@ -242,7 +242,7 @@ func TestPruningAStorageIncludesTheBackupsOfTheCluster(t *testing.T) {
 
 func TestTheNextBackupComesAfterOneOfThisSecond(t *testing.T) {
 	tree, s := serve(t)
-	at := filepath.Join(tree.Dir, "one")
+	at := tree.Mount.Path("one")
 	tree.Put("storage.cfg", "dir: one\n\tpath "+at+"\n\tcontent backup\n")
 	tree.Put("one/dump/vzdump-qemu-100-2026_01_01-00_00_00.vma", "x")
 	tree.Put("one/dump/vzdump-qemu-100-"+time.Now().Format("2006_01_02-15_04_05")+".vma", "x")

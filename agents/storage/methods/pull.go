@@ -139,7 +139,7 @@ func (d domain) hasGuestLeft(s datastore.Snapshot) bool {
 	if !isVMID || s.Type == "host" {
 		return false
 	}
-	g, _, err := view.Dir(d.Tree).Locate(vmid)
+	g, _, err := view.Of(d.Tree).Locate(vmid)
 	return err == nil && g.Node != d.Node
 }
 

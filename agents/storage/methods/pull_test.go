@@ -10,6 +10,7 @@ import (
 	"etcpve/agents/kit/jobs"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/datastore"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // fourNodes returns the tree of a cluster with two datastores that are not shared, and a backup server.
@@ -28,7 +29,7 @@ func fourNodes(t *testing.T) string {
 }
 
 func TestAJobCoversTheBackupsOfAllNodesOrHasAWarning(t *testing.T) {
-	tree := fourNodes(t)
+	tree := pvefs.At(fourNodes(t))
 	for _, c := range []struct {
 		kind     func(storage.Catalog) jobs.Kind
 		values   map[string][]string
@@ -63,7 +64,7 @@ func TestAJobCoversTheBackupsOfAllNodesOrHasAWarning(t *testing.T) {
 // TestOneNodeCopies: the first of those that answer and have both storages, or the one that
 // the job names.
 func TestOneNodeCopies(t *testing.T) {
-	tree := fourNodes(t)
+	tree := pvefs.At(fourNodes(t))
 	job := func(node string) jobs.Job {
 		j := jobs.Job{Type: "pull", ID: "a", Values: map[string][]string{"storage": {"usb"}, "from": {"away"}, "vmid": {"100,101"}}}
 		if node != "" {

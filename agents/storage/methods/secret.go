@@ -6,13 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"etcpve/agents/storage/datastore/blob"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A secret is a setting of some types that goes to a file only root can read.
@@ -63,20 +62,20 @@ func (d domain) keep(ctx context.Context, s secret, id, value string) (shown str
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", s.key, err)
 	}
-	path := filepath.Join(d.Tree, s.filePath(id))
-	if err := treefile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+	path := s.filePath(id)
+	if err := d.Tree.MkdirAll(filepath.Dir(path)); err != nil {
 		return "", err
 	}
-	if err := s.retire(path); err != nil {
+	if err := s.retire(d.Tree, path); err != nil {
 		return "", err
 	}
-	return shown, os.WriteFile(path, content, 0o600)
+	return shown, d.Tree.Save(path, content)
 }
 
 // retire keeps a copy of an encryption key that is about to go, named by its fingerprint: the
 // backups that were made with it outlive the setting.
-func (s secret) retire(path string) error {
-	text, err := treefile.ReadFile(path)
+func (s secret) retire(tree pvefs.Tree, path string) error {
+	text, err := tree.ReadFile(path)
 	if s.key != "encryption-key" || errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -87,7 +86,7 @@ func (s secret) retire(path string) error {
 	if key, err := blob.ParseKey(text); err == nil {
 		name = key.ShortFingerprint()
 	}
-	return os.WriteFile(path+"."+name, text, 0o600)
+	return tree.Save(path+"."+name, text)
 }
 
 // forget removes the file of a secret, of all secrets if key is "".
@@ -96,11 +95,11 @@ func (d domain) forget(kind, id, key string) error {
 		if !slices.Contains(s.types, kind) || key != "" && key != s.key {
 			continue
 		}
-		path := filepath.Join(d.Tree, s.filePath(id))
-		if err := s.retire(path); err != nil {
+		path := s.filePath(id)
+		if err := s.retire(d.Tree, path); err != nil {
 			return err
 		}
-		if err := treefile.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := d.Tree.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}

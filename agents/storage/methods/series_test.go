@@ -26,7 +26,7 @@ import (
 func addDatastore(t *testing.T, tree *resttest.Tree) (deposit.Store, string) {
 	dir := memory.Dir(t)
 	tree.Put("storage.cfg", "datastore: two\n\tpath "+dir+"\n")
-	c := storage.Catalog{Tree: tree.Dir, Node: "n1", Plugins: map[string]storage.Plugin{"datastore": datastore.New(tree.Dir)}}
+	c := storage.Catalog{Tree: tree.Mount, Node: "n1", Plugins: map[string]storage.Plugin{"datastore": datastore.New(tree.Mount)}}
 	store, _, err := c.Depot(t.Context(), "two", "root@pam")
 	tree.Must(err)
 	return store, dir
@@ -38,7 +38,7 @@ func TestRightsOnAVMIDDoNotReachTheBackupsOfAFormerGuest(t *testing.T) {
 	tree.Put("user.cfg", tree.Read("user.cfg")+"acl:1:/storage/two:ann@pve:PVEDatastoreUser:\n")
 	tree.Put("nodes/n1/qemu-server/100.conf", "name: web\n")
 	backUp := func(second int64) (hasBase bool) {
-		name, err := series.ForNewBackup(t.Context(), tree.Dir, 100)
+		name, err := series.ForNewBackup(t.Context(), tree.Mount, 100)
 		tree.Must(err)
 		b, err := deposit.Create(t.Context(), store, deposit.Snapshot{Type: "vm", ID: "100", Time: time.Unix(second, 0)}, nil)
 		tree.Must(err)
@@ -58,7 +58,7 @@ func TestRightsOnAVMIDDoNotReachTheBackupsOfAFormerGuest(t *testing.T) {
 	const former = at + "content/two:backup%2Fvm%2F100%2F1970-01-01T00:00:01Z"
 	s.Want([][3]string{{"GET " + former, "", `{"format":"pbs-vm"`}})
 
-	tree.Must(inventory.Forget(t.Context(), tree.Dir, 100))
+	tree.Must(inventory.Forget(t.Context(), tree.Mount, 100))
 	if backUp(3) {
 		t.Error("the former guest's backup is the base of the new guest's")
 	}
@@ -70,7 +70,7 @@ func TestRightsOnAVMIDDoNotReachTheBackupsOfAFormerGuest(t *testing.T) {
 		{"GET " + at + "prunebackups?vmid=100&prune-backups=keep-last=1", `[{"ctime":3,"mark":"keep"`, ""},
 		{"GET " + at + "prunebackups?prune-backups=keep-last=2", `[{"ctime":1,"mark":"keep"`, denied},
 	})
-	tree.Must(os.Remove(filepath.Join(tree.Dir, "nodes/n1/qemu-server/100.conf")))
+	tree.Must(os.Remove(tree.Mount.Path("nodes/n1/qemu-server/100.conf")))
 	s.Want([][3]string{
 		{"GET " + at + "content", "", `[]}`},
 		{"DELETE " + at + "prunebackups?vmid=100&prune-backups=keep-last=1", "", denied},
@@ -90,7 +90,7 @@ func TestRightsOnANewGuestDoNotReachOlderBackupsWithoutASeries(t *testing.T) {
 	const list = "GET /nodes/n1/storage/two/content"
 	const show = list + "/two:backup%2Fvm%2F100%2F1970-01-01T00:00:01Z"
 	s.Want([][3]string{{show, "", `{"format":"pbs-vm"`}})
-	tree.Must(series.Begin(t.Context(), tree.Dir, 100))
+	tree.Must(series.Begin(t.Context(), tree.Mount, 100))
 	s.Want([][3]string{{show, `{"format":"pbs-vm"`, `null,`}, {list, `[{"content":"backup"`, `[]}`}})
 }
 

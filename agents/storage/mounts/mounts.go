@@ -13,6 +13,7 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/cfs/layout/mounttable"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Table lists the mounts of this process.
@@ -59,7 +60,7 @@ func (t Table) IDs(path string) (ids string) {
 // So a child makes that call, unless it would inherit an open file on FUSE: its exec(2) would wait for
 // the daemon to close that file, and meanwhile keep this process's sockets and locks open.
 // Files in tree, the mount of pmxcfs, do not count: a tool reads them all the time.
-func (t Table) Probe(ctx context.Context, path, tree string) error {
+func (t Table) Probe(ctx context.Context, path string, tree pvefs.Tree) error {
 	if !t.isOnFUSE(path) || t.hasOpenFileOnFUSE(tree) {
 		return unix.Statfs(path, &unix.Statfs_t{})
 	}
@@ -72,11 +73,11 @@ func (t Table) isOnFUSE(path string) bool {
 }
 
 // hasOpenFileOnFUSE reports whether this process has one outside of tree, and also if that is unknown.
-func (t Table) hasOpenFileOnFUSE(tree string) bool {
+func (t Table) hasOpenFileOnFUSE(tree pvefs.Tree) bool {
 	const dir = "/proc/self/fd/"
 	descriptors, err := os.ReadDir(dir)
 	return err != nil || slices.ContainsFunc(descriptors, func(d os.DirEntry) bool {
 		path, _ := os.Readlink(dir + d.Name()) // it may have been closed
-		return strings.HasPrefix(path, "/") && t.isOnFUSE(path) && (tree == "" || !strings.HasPrefix(path+"/", tree+"/"))
+		return strings.HasPrefix(path, "/") && t.isOnFUSE(path) && (tree.Dir() == "" || !strings.HasPrefix(path+"/", tree.Dir()+"/"))
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/series"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Marks decides what becomes of each backup, sorted by volume ID. With kind or vmid, only backups of
@@ -67,13 +68,13 @@ func seriesToJoin(later []string, created int64) string {
 
 // MarksIn is Marks with what a cluster knows: backups that are dated in the future or have failed a
 // boot test displace no others, and a vmid means the guest that has it now, if there is one.
-func MarksIn(tree string, backups []storage.Candidate, keep storage.Retention, kind string, vmid uint32) ([]storage.Candidate, error) {
+func MarksIn(tree pvefs.Tree, backups []storage.Candidate, keep storage.Retention, kind string, vmid uint32) ([]storage.Candidate, error) {
 	own, _, err := MarksByOwner(tree, backups, keep, kind, vmid)
 	return own, err
 }
 
 // MarksByOwner is MarksIn, and also returns the backups of the guests that had the VMID before the present one.
-func MarksByOwner(tree string, backups []storage.Candidate, keep storage.Retention, kind string, vmid uint32) (own, former []storage.Candidate, err error) {
+func MarksByOwner(tree pvefs.Tree, backups []storage.Candidate, keep storage.Retention, kind string, vmid uint32) (own, former []storage.Candidate, err error) {
 	failures, err := series.ReadFailures(tree)
 	if err != nil {
 		return nil, nil, err

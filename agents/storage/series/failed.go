@@ -2,19 +2,14 @@ package series
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
-	"path/filepath"
 	"slices"
 
 	"etcpve/cfs/format/rules/attachment"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
-// The format and the limits of the list of failed backups. The oldest entries go.
+// The limits of the list of failed backups. The oldest entries go.
 const (
-	failedFormat     = 1
 	maxFailed        = 4096
 	maxFailedPerVMID = 256
 )
@@ -44,35 +39,19 @@ func (all Failures) Has(vmid uint32, created int64) bool {
 }
 
 type failedList struct {
-	Format  int      `json:"format"`
 	Backups Failures `json:"backups"`
 }
 
-func parseFailures(text []byte) (Failures, error) {
-	if len(text) == 0 {
-		return nil, nil
-	}
-	var list failedList
-	switch err := json.Unmarshal(text, &list); {
-	case list.Format > failedFormat:
-		return nil, fmt.Errorf("%s: format %d is that of a newer release; upgrade this node", attachment.FailedBackups, list.Format)
-	case err != nil:
-		return nil, fmt.Errorf("%s is damaged; restore it from the history: %w", attachment.FailedBackups, err)
-	}
-	return list.Backups, nil
-}
+var failedRecord = pvefs.Record[failedList]{Name: attachment.FailedBackups, Format: 1, Remedy: "restore it from the history"}
 
 // ReadFailures returns the cluster's list.
-func ReadFailures(tree string) (Failures, error) {
-	text, err := treefile.ReadFile(filepath.Join(tree, attachment.FailedBackups))
-	if err != nil {
-		return nil, draft.IgnoreMissing(err)
-	}
-	return parseFailures(text)
+func ReadFailures(tree pvefs.Tree) (Failures, error) {
+	list, err := failedRecord.Read(tree)
+	return list.Backups, err
 }
 
 // Record adds the failure to the list.
-func (f Failure) Record(ctx context.Context, tree string) error {
+func (f Failure) Record(ctx context.Context, tree pvefs.Tree) error {
 	return editFailures(ctx, tree, func(all Failures) Failures {
 		if slices.Contains(all, f) {
 			return all
@@ -86,7 +65,7 @@ func (f Failure) Record(ctx context.Context, tree string) error {
 }
 
 // Withdraw takes the failure out of the list.
-func (f Failure) Withdraw(ctx context.Context, tree string) error {
+func (f Failure) Withdraw(ctx context.Context, tree pvefs.Tree) error {
 	return editFailures(ctx, tree, func(all Failures) Failures { return all.without(f) })
 }
 
@@ -94,17 +73,9 @@ func (all Failures) without(f Failure) Failures {
 	return slices.DeleteFunc(all, func(other Failure) bool { return other == f })
 }
 
-func editFailures(ctx context.Context, tree string, change func(Failures) Failures) error {
-	path := filepath.Join(tree, attachment.FailedBackups)
-	if err := treefile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return err
-	}
-	return draft.Edit(ctx, path, 0o600, func(text []byte) ([]byte, error) {
-		all, err := parseFailures(text)
-		if err != nil {
-			return nil, err
-		}
-		text, err = json.Marshal(failedList{failedFormat, change(all)})
-		return append(text, '\n'), err
+func editFailures(ctx context.Context, tree pvefs.Tree, change func(Failures) Failures) error {
+	return failedRecord.Edit(ctx, tree, func(list *failedList) error {
+		list.Backups = change(list.Backups)
+		return nil
 	})
 }

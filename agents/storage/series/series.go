@@ -26,6 +26,7 @@ import (
 	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Guest is the one that has a VMID now. It is zero if there is none.
@@ -62,8 +63,8 @@ func Start(series string) (created int64) {
 }
 
 // Present returns the guest that has a VMID now.
-func Present(tree string, vmid uint32) (Guest, error) {
-	if _, exists, err := view.Dir(tree).Locate(vmid); err != nil || !exists {
+func Present(tree pvefs.Tree, vmid uint32) (Guest, error) {
+	if _, exists, err := view.Of(tree).Locate(vmid); err != nil || !exists {
 		return Guest{}, err // the record of a removed guest stays for a while
 	}
 	r, err := inventory.Load(tree, vmid)
@@ -71,11 +72,11 @@ func Present(tree string, vmid uint32) (Guest, error) {
 }
 
 // Owner returns the VMID of the existing guest that has a series, or 0. The VMID likely is checked first.
-func Owner(tree, series string, likely uint32) (uint32, error) {
+func Owner(tree pvefs.Tree, series string, likely uint32) (uint32, error) {
 	if series == "" {
 		return 0, nil
 	}
-	v := view.Dir(tree)
+	v := view.Of(tree)
 	guests, err := v.Guests()
 	if err != nil {
 		return 0, err
@@ -109,7 +110,7 @@ func ofIdentity(id string) string {
 }
 
 // ForNewBackup returns the series of a guest, and gives the guest an identity if it has none.
-func ForNewBackup(ctx context.Context, tree string, vmid uint32) (string, error) {
+func ForNewBackup(ctx context.Context, tree pvefs.Tree, vmid uint32) (string, error) {
 	g, err := Present(tree, vmid)
 	if err != nil || !g.Exists || g.Series != "" {
 		return g.Series, err
@@ -122,29 +123,29 @@ func ForNewBackup(ctx context.Context, tree string, vmid uint32) (string, error)
 }
 
 // Begin starts the series of a guest that has just been created, so that no earlier backup counts as its own.
-func Begin(ctx context.Context, tree string, vmid uint32) error {
+func Begin(ctx context.Context, tree pvefs.Tree, vmid uint32) error {
 	return assign(ctx, tree, vmid, beginningNow())
 }
 
 // Adopt gives the backups without a series to a guest that was restored from the one of a time.
-func Adopt(ctx context.Context, tree string, vmid uint32, created int64) error {
+func Adopt(ctx context.Context, tree pvefs.Tree, vmid uint32, created int64) error {
 	if g, err := Present(tree, vmid); err != nil || g.Owns("", created) {
 		return err
 	}
 	return assign(ctx, tree, vmid, ofIdentity(inventoryfile.NewID()))
 }
 
-func assign(ctx context.Context, tree string, vmid uint32, series string) error {
+func assign(ctx context.Context, tree pvefs.Tree, vmid uint32, series string) error {
 	return inventory.Update(ctx, tree, vmid, func(r *inventory.Record) { r.Backups.Continues = series })
 }
 
 // Continue makes a series that of a guest which was restored from one of its backups. If the series still
 // has another guest, that is described in owner, and the restored guest starts a new one.
-func Continue(ctx context.Context, tree string, vmid uint32, series string) (owner string, err error) {
+func Continue(ctx context.Context, tree pvefs.Tree, vmid uint32, series string) (owner string, err error) {
 	if g, err := Present(tree, vmid); err != nil || g.Series == series {
 		return "", err
 	}
-	if owner, err = otherOwner(view.Dir(tree), vmid, series); err != nil {
+	if owner, err = otherOwner(view.Of(tree), vmid, series); err != nil {
 		owner = fmt.Sprintf("a guest that may still exist (%s)", err)
 	}
 	if owner != "" {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/await"
 	"etcpve/fixtures/guardian"
 	"etcpve/fixtures/loopback"
@@ -42,22 +43,22 @@ rbd_default_order = 20
 `
 
 // StartCeph returns a tree whose ceph.conf leads to a new cluster with the pool "vm".
-func StartCeph(t *testing.T) (tree string) {
+func StartCeph(t *testing.T) (tree pvefs.Tree) {
 	if _, err := exec.LookPath("ceph-osd"); err != nil {
 		t.Skip(err)
 	}
-	tree = t.TempDir()
-	conf := strings.NewReplacer("DIR", tree, "ADDRESS", loopback.Address(1).String()).Replace(oneNodeConf)
-	if err := os.WriteFile(tree+"/ceph.conf", []byte(conf), 0o644); err != nil {
+	tree = pvefs.At(t.TempDir())
+	conf := strings.NewReplacer("DIR", tree.Dir(), "ADDRESS", loopback.Address(1).String()).Replace(oneNodeConf)
+	if err := os.WriteFile(tree.Path("ceph.conf"), []byte(conf), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	t.Setenv("CEPH_CONF", tree+"/ceph.conf")
+	t.Setenv("CEPH_CONF", tree.Path("ceph.conf"))
 	start := func(program, id string) {
 		daemon := exec.CommandContext(t.Context(), program, "-f", "-i", id)
 		guardian.StartChild(t, daemon)
 		t.Cleanup(func() { _ = daemon.Wait() }) // it is killed
 	}
-	Sh(t, "cd '%s'; mkdir mon mgr osd; ceph-mon -i a --mkfs", tree)
+	Sh(t, "cd '%s'; mkdir mon mgr osd; ceph-mon -i a --mkfs", tree.Dir())
 	start("ceph-mon", "a")
 	Sh(t, "id=$(cat /proc/sys/kernel/random/uuid); ceph osd new $id; ceph-osd -i 0 --mkfs --osd-uuid $id")
 	start("ceph-osd", "0")

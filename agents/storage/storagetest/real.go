@@ -17,6 +17,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/capacity"
 	"etcpve/agents/storage/space"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/await"
 	"etcpve/fixtures/guestlist"
 )
@@ -25,8 +26,8 @@ import (
 type Real struct {
 	Plugin   storage.Plugin
 	Type     string
-	Settings string // its lines in storage.cfg, separated by semicolons
-	Tree     string // with the files that the plugin needs; by default an empty one
+	Settings string     // its lines in storage.cfg, separated by semicolons
+	Tree     pvefs.Tree // with the files that the plugin needs; by default an empty one
 
 	// Allocated asks the machine how many bytes a volume takes. It is nil if copies cannot be thin.
 	Allocated func(t *testing.T, v storage.Volume, path string) int64
@@ -72,9 +73,9 @@ func Bytes(t testing.TB, format string, args ...any) (bytes int64) {
 
 // Catalog returns one that has the storage under the ID "subject".
 func (r Real) Catalog(t *testing.T) storage.Catalog {
-	c := storage.Catalog{Tree: cmp.Or(r.Tree, t.TempDir()), Node: "n1", Plugins: map[string]storage.Plugin{r.Type: r.Plugin}, Run: host.System{}, Locks: t.TempDir()}
+	c := storage.Catalog{Tree: pvefs.At(cmp.Or(r.Tree.Dir(), t.TempDir())), Node: "n1", Plugins: map[string]storage.Plugin{r.Type: r.Plugin}, Run: host.System{}, Locks: t.TempDir()}
 	text := fmt.Sprintf("%s: %s\n\tcontent images,rootdir\n\t%s\n", r.Type, subject, strings.ReplaceAll(r.Settings, "; ", "\n\t"))
-	if err := errors.Join(os.MkdirAll(c.Tree+"/priv/lock", 0o755), os.WriteFile(filepath.Join(c.Tree, storage.File), []byte(text), 0o644)); err != nil {
+	if err := errors.Join(c.Tree.MkdirAll("priv/lock"), os.WriteFile(c.Tree.Path(storage.File), []byte(text), 0o644)); err != nil {
 		t.Fatal(err)
 	}
 	guestlist.WriteSingleNode(t, c.Tree)

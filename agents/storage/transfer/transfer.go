@@ -9,14 +9,12 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"path/filepath"
 
 	"etcpve/agents/kit/sparse"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/datacenter"
-	"etcpve/cfs/layout/treefile"
 )
 
 // An offer is the first message of the sender.
@@ -75,7 +73,7 @@ func connect(ctx context.Context, from storage.Catalog, node string) (*tunnel.Co
 	if err := members.Online(node); err != nil {
 		return nil, err
 	}
-	text, err := treefile.ReadFile(filepath.Join(from.Tree, datacenter.File))
+	text, err := from.Tree.ReadFile(datacenter.File)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}

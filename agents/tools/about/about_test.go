@@ -9,6 +9,7 @@ import (
 	"etcpve/agents/node/methods"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/cli/clitest"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestGenerated(t *testing.T) {
@@ -17,7 +18,7 @@ func TestGenerated(t *testing.T) {
 }
 
 func TestThisMachineIsDescribed(t *testing.T) {
-	n := Node{Name: "n1", Methods: methods.Table(methods.Options{Tree: t.TempDir(), Node: "n1", Run: host.System{}})}
+	n := Node{Name: "n1", Methods: methods.Table(methods.Options{Tree: pvefs.At(t.TempDir()), Node: "n1", Run: host.System{}})}
 	for _, c := range []struct {
 		tool       *cli.Tool
 		args, want string

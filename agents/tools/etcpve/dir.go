@@ -16,6 +16,7 @@ import (
 	"etcpve/agents/treesync"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // readDir replaces the argument "dir" by the configuration files in it.
@@ -49,10 +50,10 @@ func readDir(_ context.Context, c *cli.Call, values schema.Values) error {
 }
 
 // writeDir saves exported files in the directory of a call, and lists those that it has changed.
-func writeDir(c *cli.Call, tree string, files method.Record) error {
+func writeDir(c *cli.Call, tree pvefs.Tree, files method.Record) error {
 	dir := c.Value("dir")
 	if isInside(dir, tree) {
-		return fmt.Errorf("%s is inside %s, whose files would lose their snapshots and passwords", dir, tree)
+		return fmt.Errorf("%s is inside %s, whose files would lose their snapshots and passwords", dir, tree.Dir())
 	}
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return err
@@ -97,8 +98,8 @@ func writeDir(c *cli.Call, tree string, files method.Record) error {
 }
 
 // isInside reports whether a directory, which need not exist, is or would be in a tree.
-func isInside(dir, tree string) bool {
-	root, e1 := os.Stat(tree)
+func isInside(dir string, tree pvefs.Tree) bool {
+	root, e1 := os.Stat(tree.Dir())
 	dir, e2 := filepath.Abs(dir)
 	for e1 == nil && e2 == nil && dir != "/" {
 		if real, err := filepath.EvalSymlinks(dir); err == nil {

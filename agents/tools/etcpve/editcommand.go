@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/tools/etcpve/edit"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout/pvefs"
 )
 
 const (
@@ -23,7 +24,7 @@ var editExitCodes = map[error]int{
 	edit.ErrRefused: exitRefused, edit.ErrFailed: exitRefused, edit.ErrNotConfirmed: exitChanges, edit.ErrUnknown: exitUnknown, edit.ErrConflict: exitConflict,
 }
 
-func editCommand(tree string, planner *method.Method) cli.Command {
+func editCommand(tree pvefs.Tree, planner *method.Method) cli.Command {
 	return cli.Command{
 		Words:   "edit",
 		Summary: "Edit a file in your editor, check it, and save exactly what you have written.",

@@ -23,6 +23,7 @@ import (
 	"etcpve/agents/tools"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Exit codes, besides 0 for success and cli.ExitFailure for everything else.
@@ -34,7 +35,7 @@ const (
 )
 
 // New returns the tool for a tree.
-func New(tree string, methods []method.Method) *cli.Tool {
+func New(tree pvefs.Tree, methods []method.Method) *cli.Tool {
 	methods = slices.DeleteFunc(slices.Clone(methods), func(m method.Method) bool {
 		return !strings.HasPrefix(m.Tool, "etcpve ") && m.At != failurePlan && m.At != filesPlan
 	})

@@ -10,18 +10,19 @@ import (
 	"etcpve/agents/files"
 	"etcpve/agents/guest/verify"
 	"etcpve/cfs/cli/clitest"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestGeneratedTextsAreCurrent(t *testing.T) {
-	clitest.Generated(t, New("/etc/pve", slices.Concat(files.Table(files.Options{}), alerts.Table(""), verify.Node{}.Methods(nil))))
+	clitest.Generated(t, New(pvefs.At("/etc/pve"), slices.Concat(files.Table(files.Options{}), alerts.Table(pvefs.Tree{}), verify.Node{}.Methods(nil))))
 }
 
 func TestAnExportNeverGoesIntoTheTree(t *testing.T) {
-	tree, other := t.TempDir(), t.TempDir()
-	if err := os.Symlink(tree, filepath.Join(other, "link")); err != nil {
+	tree, other := pvefs.At(t.TempDir()), t.TempDir()
+	if err := os.Symlink(tree.Dir(), filepath.Join(other, "link")); err != nil {
 		t.Fatal(err)
 	}
-	for dir, want := range map[string]bool{tree: true, tree + "/new/dir": true, other + "/link/new": true, other: false, tree + "-copy": false} {
+	for dir, want := range map[string]bool{tree.Dir(): true, tree.Path("new/dir"): true, other + "/link/new": true, other: false, tree.Dir() + "-copy": false} {
 		if got := isInside(dir, tree); got != want {
 			t.Errorf("isInside(%s) is %t, want %t", dir, got, want)
 		}

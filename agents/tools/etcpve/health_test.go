@@ -2,7 +2,6 @@ package etcpve
 
 import (
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -10,11 +9,12 @@ import (
 	"etcpve/agents/alerts/problem"
 	"etcpve/agents/files"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/mounted"
 )
 
 func TestHealthExitsLikeAMonitoringPlugin(t *testing.T) {
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	expect := func(want int, firstLine string) {
 		t.Helper()
 		tool := New(tree, append(files.Table(files.Options{}), alerts.Table(tree)...))
@@ -32,8 +32,8 @@ func TestHealthExitsLikeAMonitoringPlugin(t *testing.T) {
 		}
 	}
 	expect(3, "UNKNOWN: cannot read")
-	mounted.Start(t, tree, "n1")
-	must(os.MkdirAll(filepath.Join(tree, "nodes/n1"), 0o755))
+	mounted.Start(t, tree.Dir(), "n1")
+	must(os.MkdirAll(tree.Path("nodes/n1"), 0o755))
 	expect(3, "UNKNOWN: errors 0, warnings 1")
 	var entries []problem.Entry
 	for _, step := range []struct {

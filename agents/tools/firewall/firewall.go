@@ -11,13 +11,14 @@ import (
 	"etcpve/agents/firewall/node"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Node is where the tool works.
 type Node struct {
-	Tree   string // the cluster file system
-	Node   string // the local node
-	RunDir string // of the firewall's agent; default node.DefaultRun
+	Tree   pvefs.Tree // the cluster file system
+	Node   string     // the local node
+	RunDir string     // of the firewall's agent; default node.DefaultRun
 
 	Running func(vmid uint32) map[string]string // as in node.Options
 }

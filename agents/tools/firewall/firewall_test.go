@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"etcpve/cfs/cli/clitest"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // call runs the tool and returns its exit code and output.
@@ -20,9 +21,9 @@ func call(t *testing.T, p Node, args ...string) (int, string) {
 
 func place(t *testing.T, files map[string]string) Node {
 	t.Helper()
-	p := Node{Tree: t.TempDir(), Node: "n1", RunDir: t.TempDir()}
+	p := Node{Tree: pvefs.At(t.TempDir()), Node: "n1", RunDir: t.TempDir()}
 	for path, content := range files {
-		full := filepath.Join(p.Tree, path)
+		full := p.Tree.Path(path)
 		if err := os.MkdirAll(filepath.Dir(full), 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -42,7 +43,7 @@ func TestTestsAreCounted(t *testing.T) {
 		"cluster.fw": "[OPTIONS]\nenable: 1\n",
 		"tests":      "{ to => 'host', action => 'DROP' }\n# a comment\n{ from => 'outside', to => 'host', dport => 22, action => 'REJECT' }\n",
 	})
-	code, out = call(t, Node{}, "test", p.Tree)
+	code, out = call(t, Node{}, "test", p.Tree.Dir())
 	want := "tests:3: { from => 'outside', to => 'host', dport => 22, action => 'REJECT' }: from outside to host: DROP, want REJECT\n1 passed, 1 failed\n"
 	if code == 0 || !strings.HasPrefix(out, want) {
 		t.Errorf("exit code %d, output:\n%s", code, out)

@@ -16,10 +16,11 @@ import (
 	"etcpve/agents/tools"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // New returns the tool for a cluster file system.
-func New(root string) *cli.Tool {
+func New(root pvefs.Tree) *cli.Tool {
 	t := tool{files.Tree{Root: root}}
 	return tools.Face{Name: "ha-manager", Summary: "manage high availability", Methods: append(methods.Table(root, ""), methods.Orders(root)...),
 		Own: []cli.Command{{Words: "status", Summary: "Show the HA status: quorum, the master, the local resource manager (LRM) of each node, and the resources.", Run: t.status,

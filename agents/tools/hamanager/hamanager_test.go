@@ -3,20 +3,20 @@ package hamanager
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"etcpve/agents/ha/files"
 	"etcpve/cfs/cli/clitest"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/guestlist"
 )
 
 // tree is a cluster of three nodes with two VMs and a container.
 func tree(t *testing.T) files.Tree {
 	t.Helper()
-	tr := files.Tree{Root: t.TempDir()}
+	tr := files.Tree{Root: pvefs.At(t.TempDir())}
 	for _, name := range []string{"nodes/n1/qemu-server/100.conf", "nodes/n2/qemu-server/101.conf", "nodes/n3/lxc/102.conf"} {
 		if err := tr.Write(name, "memory: 64\n"); err != nil {
 			t.Fatal(err)
@@ -120,7 +120,7 @@ func TestStatusTellsWhoDoesWhat(t *testing.T) {
 		"nodes/n2/lrm_status": fmt.Sprintf(`{"state":"wait_for_agent_lock","mode":"active","timestamp":%d}`, now),
 		"nodes/n3/lrm_status": `{"state":"active","mode":"active","timestamp":1}`,
 	} {
-		if err := os.WriteFile(filepath.Join(tr.Root, name), []byte(text), 0o640); err != nil {
+		if err := os.WriteFile(tr.Root.Path(name), []byte(text), 0o640); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -186,10 +186,10 @@ func TestRulesAreShownWithWhatIsWrong(t *testing.T) {
 }
 
 func TestCommandsAreThoseOfProxmoxVE(t *testing.T) {
-	clitest.Check(t, New(""), map[string]string{"crm-command migrate: --with-conntrack-state is no option of Proxmox VE": "newer than the recorded commands"})
+	clitest.Check(t, New(pvefs.Tree{}), map[string]string{"crm-command migrate: --with-conntrack-state is no option of Proxmox VE": "newer than the recorded commands"})
 }
 
-func TestGeneratedTextsAreCurrent(t *testing.T) { clitest.Generated(t, New("")) }
+func TestGeneratedTextsAreCurrent(t *testing.T) { clitest.Generated(t, New(pvefs.Tree{})) }
 
 func TestCommandsWarnOfWhatHAWillDo(t *testing.T) {
 	tr := tree(t)

@@ -8,7 +8,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -77,7 +76,7 @@ func plain(words []string) (all []cli.Candidate) {
 }
 
 func (c Cluster) nodes() (all []cli.Candidate) {
-	entries, _ := os.ReadDir(filepath.Join(c.Tree, "nodes"))
+	entries, _ := c.Tree.ReadDir("nodes")
 	for _, e := range entries {
 		all = append(all, cli.Candidate{Word: e.Name()})
 	}
@@ -87,10 +86,10 @@ func (c Cluster) nodes() (all []cli.Candidate) {
 // paths are the files and directories of the tree in the directory that is typed so far.
 func (c Cluster) paths(typed string) (all []cli.Candidate) {
 	prefix, _ := filepath.Split(typed)
-	dir := filepath.Join(c.Tree, strings.TrimPrefix(prefix, c.Tree))
-	entries, _ := os.ReadDir(dir)
+	dir := strings.TrimPrefix(filepath.Clean("/"+strings.TrimPrefix(prefix, c.Tree.Dir())), "/")
+	entries, _ := c.Tree.ReadDir(dir)
 	for _, e := range entries {
-		info, err := os.Stat(filepath.Join(dir, e.Name()))
+		info, err := c.Tree.Stat(filepath.Join(dir, e.Name()))
 		switch {
 		case err != nil || strings.HasPrefix(e.Name(), "."):
 		case info.IsDir():
@@ -137,7 +136,7 @@ func (c Cluster) resources() (all []cli.Candidate) {
 }
 
 func (c Cluster) load(g layout.Guest) (*guest.Config, error) {
-	text, err := os.ReadFile(filepath.Join(c.Tree, g.Path()))
+	text, err := c.Tree.ReadFile(g.Path())
 	if err != nil {
 		return nil, err
 	}
@@ -186,7 +185,7 @@ func (c Cluster) volumes(ctx context.Context, b cli.Blank) (all []cli.Candidate)
 
 // people are users and what they are given.
 func (c Cluster) people(b cli.Blank) (all []cli.Candidate) {
-	text, _ := os.ReadFile(filepath.Join(c.Tree, user.File))
+	text, _ := c.Tree.ReadFile(user.File)
 	u := user.Parse(string(text))
 	switch b.Format {
 	case "pve-userid":

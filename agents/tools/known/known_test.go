@@ -10,18 +10,19 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/agents/tools/known"
 	"etcpve/cfs/cli"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/guestlist"
 	"etcpve/plugins/storage/dir"
 )
 
 func TestACompletionKnowsTheCluster(t *testing.T) {
-	tree, disks := t.TempDir(), t.TempDir()
+	tree, disks := pvefs.At(t.TempDir()), t.TempDir()
 	for name, text := range map[string]string{
-		filepath.Join(tree, "nodes/n1/qemu-server/100.conf"): "name: web\nscsi0: local:100/a.raw,size=1G\n[before]\ndescription: first\n",
-		filepath.Join(tree, "nodes/n2/lxc/101.conf"):         "hostname: mail\n",
-		filepath.Join(tree, "storage.cfg"):                   "dir: local\n\tpath " + disks + "\n\tcontent images,iso\n",
-		filepath.Join(tree, "user.cfg"):                      "user:anna@pve:1:0::::Anna::\ntoken:anna@pve!ci:0:0::\ngroup:ops:anna@pve::\nrole:Reader:VM.Audit:\npool:web::::\n",
-		filepath.Join(disks, "template/iso/debian.iso"):      "",
+		tree.Path("nodes/n1/qemu-server/100.conf"):      "name: web\nscsi0: local:100/a.raw,size=1G\n[before]\ndescription: first\n",
+		tree.Path("nodes/n2/lxc/101.conf"):              "hostname: mail\n",
+		tree.Path("storage.cfg"):                        "dir: local\n\tpath " + disks + "\n\tcontent images,iso\n",
+		tree.Path("user.cfg"):                           "user:anna@pve:1:0::::Anna::\ntoken:anna@pve!ci:0:0::\ngroup:ops:anna@pve::\nrole:Reader:VM.Audit:\npool:web::::\n",
+		filepath.Join(disks, "template/iso/debian.iso"): "",
 	} {
 		if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 			t.Fatal(err)

@@ -27,9 +27,9 @@ func TestKeysAreReadFromAFileAndThePasswordIsAskedFor(t *testing.T) {
 	}
 	p := newNode(t)
 	for options, want := range map[string]string{
-		"--ssh-public-keys " + file + ".gone":                    "no such file or directory",
-		"--ssh-public-keys " + p.Tree + "/nodes/n2/lxc/102.conf": "line 1 is not a public key",
-		"--password --start":                                     "password: no input is available to prompt for it",
+		"--ssh-public-keys " + file + ".gone":                          "no such file or directory",
+		"--ssh-public-keys " + p.Tree.Dir() + "/nodes/n2/lxc/102.conf": "line 1 is not a public key",
+		"--password --start":                                           "password: no input is available to prompt for it",
 	} {
 		if got := run(t, p, "create 105 "+file+" "+options); !strings.Contains(got, want) {
 			t.Errorf("%s: %q, want %q", options, got, want)

@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -105,7 +104,7 @@ func (p Node) status(ctx context.Context, c *cli.Call) error {
 
 // exists refuses a container that has no configuration.
 func (p Node) exists(g layout.Guest) error {
-	if _, err := os.Stat(filepath.Join(p.Tree, g.Path())); err != nil {
+	if _, err := p.Tree.Stat(g.Path()); err != nil {
 		return &cli.Coded{Code: cli.ExitAbsent, Err: job.Wording("Configuration file '" + g.Path() + "' does not exist")}
 	}
 	return nil

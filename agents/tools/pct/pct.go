@@ -5,8 +5,6 @@ package pct
 import (
 	"fmt"
 	"log/slog"
-	"os"
-	"path/filepath"
 	"strings"
 
 	"etcpve/agents/guest/conf"
@@ -21,24 +19,25 @@ import (
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Node is where the tool works.
 type Node struct {
-	Tree     string // the cluster file system
-	Node     string // the local node
-	RunDir   string // of the node's containers
-	Path     string // where liblxc finds them
-	Output   string // where those are that single programs print
-	Locks    string // of guests
-	TaskLogs string // where the logs of tasks are
+	Tree     pvefs.Tree // the cluster file system
+	Node     string     // the local node
+	RunDir   string     // of the node's containers
+	Path     string     // where liblxc finds them
+	Output   string     // where those are that single programs print
+	Locks    string     // of guests
+	TaskLogs string     // where the logs of tasks are
 	Storages storage.Catalog
 	Umask    int // of the caller: for what is run in containers, and for copies
 }
 
 // node is what tasks know of this node.
 func (p Node) node() node.Node {
-	return node.Node{Files: conf.Files{Tree: p.Tree, Node: p.Node, Kind: layout.LXC, Locks: p.Locks, Patience: conf.Impatient}, RunDir: p.RunDir, Output: p.Output, Catalog: p.Storages}
+	return node.Node{Files: conf.Files{Tree: p.Tree, Node: p.Node, Kind: layout.LXC, Locks: p.Locks}, RunDir: p.RunDir, Output: p.Output, Catalog: p.Storages}
 }
 
 // methods are all that the tool has a command for.
@@ -69,7 +68,7 @@ func (p Node) home(m *method.Method, v schema.Values) (string, error) {
 	if m.At != "" && !strings.Contains(m.At, "{vmid}") {
 		return p.Node, nil
 	}
-	nodes, err := os.ReadDir(filepath.Join(p.Tree, "nodes"))
+	nodes, err := p.Tree.ReadDir("nodes")
 	if err != nil {
 		return "", err
 	}
@@ -79,7 +78,7 @@ func (p Node) home(m *method.Method, v schema.Values) (string, error) {
 	}
 	for _, node := range nodes {
 		path := layout.Guest{VMID: vmid, Node: node.Name(), Kind: layout.LXC}.Path()
-		if _, err := os.Stat(filepath.Join(p.Tree, path)); err == nil {
+		if _, err := p.Tree.Stat(path); err == nil {
 			return node.Name(), nil
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"etcpve/cfs/cli/clitest"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestPageAndCompletionAreOfTheTable(t *testing.T) { clitest.Generated(t, New(Node{})) }
@@ -37,12 +38,12 @@ func run(t *testing.T, p Node, line string) string {
 
 func newNode(t *testing.T) Node {
 	t.Helper()
-	p := Node{Tree: t.TempDir(), Node: "n1", RunDir: t.TempDir()}
+	p := Node{Tree: pvefs.At(t.TempDir()), Node: "n1", RunDir: t.TempDir()}
 	for node, text := range map[string]string{
 		"n1/lxc/101.conf": "hostname: web\nlock: backup\nmemory: 64\nostype: debian\nrootfs: /nowhere\nlxc.tty.max: 1\nlxc.environment.runtime: A=b\n",
 		"n2/lxc/102.conf": "memory: 64\n",
 	} {
-		path := filepath.Join(p.Tree, "nodes", node)
+		path := p.Tree.Path("nodes", node)
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			t.Fatal(err)
 		}

@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/lxc/appliances"
 	"etcpve/agents/storage"
 	"etcpve/cfs/cli/clitest"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/plugins/storage/dir"
 )
 
@@ -21,10 +22,10 @@ func TestGenerated(t *testing.T) { clitest.Generated(t, New(Node{})) }
 func TestGoldenCommands(t *testing.T) { clitest.Check(t, New(Node{}), nil) }
 
 func TestTemplatesAreListedAndRemoved(t *testing.T) {
-	tree, at, source := t.TempDir(), t.TempDir(), t.TempDir()
+	tree, at, source := pvefs.At(t.TempDir()), t.TempDir(), t.TempDir()
 	for name, text := range map[string]string{
-		tree + "/storage.cfg":             "dir: local\n\tpath " + at + "\n\tcontent vztmpl\n",
-		tree + "/aplinfo.cfg":             source + "\n",
+		tree.Path("storage.cfg"):          "dir: local\n\tpath " + at + "\n\tcontent vztmpl\n",
+		tree.Path("aplinfo.cfg"):          source + "\n",
 		source + "/aplinfo.dat":           fmt.Sprintf("Package: a\nVersion: 1\nType: lxc\nOS: debian\nsha512sum: %x\n", sha512.Sum512(nil)),
 		at + "/template/cache/b-1.tar.gz": strings.Repeat("x", 1<<20),
 	} {

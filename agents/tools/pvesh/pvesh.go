@@ -20,12 +20,13 @@ import (
 	"etcpve/agents/tools"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Node is where the tool works.
 type Node struct {
-	Tree    string // the cluster file system
-	Node    string // the local node
+	Tree    pvefs.Tree // the cluster file system
+	Node    string     // the local node
 	Who     *access.Authenticator
 	Methods []method.Method // of all domains
 }

@@ -41,7 +41,7 @@ func table() []method.Method {
 func TestPathsAreUsed(t *testing.T) {
 	t.Setenv("LC_ALL", "C")
 	tree := resttest.NewTree(t)
-	tool := New(Node{Tree: tree.Dir, Node: "n1", Who: access.NewAuthenticator(tree.Dir), Methods: table()})
+	tool := New(Node{Tree: tree.Mount, Node: "n1", Who: access.NewAuthenticator(tree.Mount), Methods: table()})
 	for _, c := range [][2]string{
 		{"ls /", "Dr---        nodes\nDr-c-        things\n"},
 		{"ls things", "-r--d        a\n-r--d        bb\n"},

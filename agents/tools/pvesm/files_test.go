@@ -103,14 +103,14 @@ func TestALostKeyComesBack(t *testing.T) {
 		}
 	}
 	must(t, errors.Join(os.WriteFile("exported", []byte(exported), 0o600), os.WriteFile("recovered", []byte(recovered), 0o600)))
-	shell(t, "cp "+p.Tree+"/priv/storage/vault.enc.* retired")
+	shell(t, "cp "+p.Tree.Dir()+"/priv/storage/vault.enc.* retired")
 	if _, code := typed("wrong\n", "set vault --encryption-key exported"); code == 0 {
 		t.Error("any passphrase opens the key")
 	}
 	const extract = "file-restore extract vault:backup/" + snapshot + " root.pxar.didx/etc/hostname"
 	for _, file := range []string{"exported", "recovered", "retired"} {
 		p.play(t, [][2]string{{extract, "web\n0"}}) // with the retired key
-		shell(t, "rm "+p.Tree+"/priv/storage/vault.enc.*")
+		shell(t, "rm "+p.Tree.Dir()+"/priv/storage/vault.enc.*")
 		if _, code := typed("", extract); code == 0 {
 			t.Error("the backup is read without its key")
 		}
@@ -127,5 +127,5 @@ func TestAnEmptyKeyIsRefused(t *testing.T) {
 			t.Errorf("%s: got %q, want a refusal", line, got)
 		}
 	}
-	shell(t, "cd "+p.Tree+"/priv/storage; test -s vault.enc -a -s vault.master.pem")
+	shell(t, "cd "+p.Tree.Dir()+"/priv/storage; test -s vault.enc -a -s vault.master.pem")
 }

@@ -21,15 +21,16 @@ import (
 	"etcpve/cfs/cli"
 	"etcpve/cfs/cli/clitest"
 	"etcpve/cfs/format/definitions"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/guestlist"
 	"etcpve/plugins/storage/lvm"
 )
 
 func newPlace(t *testing.T, transcript string) Node {
 	t.Helper()
-	p := Node{Catalog: storage.Catalog{Tree: t.TempDir(), Node: "n1", Locks: t.TempDir(), Run: hosttest.New(t, transcript)}}
+	p := Node{Catalog: storage.Catalog{Tree: pvefs.At(t.TempDir()), Node: "n1", Locks: t.TempDir(), Run: hosttest.New(t, transcript)}}
 	p.Plugins = map[string]storage.Plugin{"lvmthin": &storagetest.Memory{}, "nfs": &storagetest.Memory{}, "cifs": &storagetest.Memory{}}
-	if err := os.MkdirAll(filepath.Join(p.Tree, "priv/lock"), 0o755); err != nil {
+	if err := os.MkdirAll(p.Tree.Path("priv/lock"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	guestlist.WriteSingleNode(t, p.Tree)
@@ -114,7 +115,7 @@ func TestStatusOfStoragesThatAreNotHere(t *testing.T) {
 	p.Plugins["dir"] = gone{}
 	text := "dir: local\n\tpath /x\n\tcontent iso\n\nlvmthin: away\n\tvgname v\n\tthinpool p\n\tnodes n2\n\nlvmthin: off\n\tvgname v\n\tthinpool p\n\tdisable\n\n" +
 		"nfs: nas\n\tpath /n\n\tserver s\n\texport /e\n"
-	if err := os.WriteFile(filepath.Join(p.Tree, storage.File), []byte(text), 0o640); err != nil {
+	if err := os.WriteFile(p.Tree.Path(storage.File), []byte(text), 0o640); err != nil {
 		t.Fatal(err)
 	}
 	const (
@@ -144,7 +145,7 @@ func (gone) Activate(context.Context, *storage.Config) error { return storage.Er
 
 func TestDefinitionsAreEdited(t *testing.T) {
 	p := newPlace(t, "")
-	path := filepath.Join(p.Tree, storage.File)
+	path := p.Tree.Path(storage.File)
 	const before = "# ours\nlvmthin: thin\n\tvgname vg\n\tthinpool data\n\todd key\n\n"
 	if err := os.WriteFile(path, []byte(before), 0o640); err != nil {
 		t.Fatal(err)
@@ -170,7 +171,7 @@ func TestDefinitionsAreEdited(t *testing.T) {
 		!strings.Contains(string(text), "nfs: nas\n\tpath /mnt/pve/nas\n") || strings.Contains(string(text), "secret") {
 		t.Errorf("%s\n%v", text, err)
 	}
-	password := filepath.Join(p.Tree, "priv/storage/win.pw")
+	password := p.Tree.Path("priv/storage/win.pw")
 	if text, err := os.ReadFile(password); err != nil || string(text) != "password=secret\n" {
 		t.Errorf("%s, %v", text, err)
 	}
@@ -182,7 +183,7 @@ func TestDefinitionsAreEdited(t *testing.T) {
 
 func TestTheStorageWithoutASectionCanBeChanged(t *testing.T) {
 	p := newPlace(t, "")
-	path := filepath.Join(p.Tree, storage.File)
+	path := p.Tree.Path(storage.File)
 	if err := os.WriteFile(path, nil, 0o640); err != nil {
 		t.Fatal(err)
 	}
@@ -227,10 +228,10 @@ func TestNewStoragesAreLookedAt(t *testing.T) {
 		{"add zfspool tank --pool tank/vm", "0"},
 	})
 	const want = "dir: dd\n\tpath /d\n\tdisable 1\n\ndir: ee\n\tpath /d\n\tnodes n2\n\nlvm: vg\n\tvgname vg\n\nzfspool: tank\n\tpool tank/vm\n\tmountpoint /srv/vm\n"
-	if text, err := os.ReadFile(filepath.Join(p.Tree, storage.File)); err != nil || strings.TrimRight(string(text), "\n")+"\n" != want {
+	if text, err := os.ReadFile(p.Tree.Path(storage.File)); err != nil || strings.TrimRight(string(text), "\n")+"\n" != want {
 		t.Errorf("%s\n%v", text, err)
 	}
-	if _, err := os.Stat(filepath.Join(p.Tree, "priv/storage/bak.pw")); !os.IsNotExist(err) {
+	if _, err := os.Stat(p.Tree.Path("priv/storage/bak.pw")); !os.IsNotExist(err) {
 		t.Errorf("the password of a storage that was not defined: %v", err)
 	}
 }
@@ -250,7 +251,7 @@ func TestRemovedStorageLeavesNoRights(t *testing.T) {
 		storage.File: "iscsi: san\n\tportal 192.0.2.1\n\ttarget iqn.x\n\nlvm: vg\n\tvgname vg\n\tbase san:0.0.1.scsi-x\n\n",
 		"user.cfg":   "pool:web:Web:100:vg,other:\n\nacl:1:/storage/vg:me@pve:PVEAdmin:\nacl:1:/storage/vgs:me@pve:PVEAdmin:\n",
 	} {
-		if err := os.WriteFile(filepath.Join(p.Tree, name), []byte(text), 0o640); err != nil {
+		if err := os.WriteFile(p.Tree.Path(name), []byte(text), 0o640); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -260,7 +261,7 @@ func TestRemovedStorageLeavesNoRights(t *testing.T) {
 		{"remove san", "0"},
 	})
 	const want = "pool:web:Web:100:other:\n\nacl:1:/storage/vgs:me@pve:PVEAdmin:\n"
-	if text, err := os.ReadFile(filepath.Join(p.Tree, "user.cfg")); err != nil || string(text) != want {
+	if text, err := os.ReadFile(p.Tree.Path("user.cfg")); err != nil || string(text) != want {
 		t.Errorf("%s\n%v", text, err)
 	}
 }
@@ -277,7 +278,7 @@ func TestPruneRemovesWhatThePreviewSays(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := os.WriteFile(filepath.Join(p.Tree, storage.File), []byte("dir: bak\n\tpath "+dump+"\n\tcontent backup\n\ndir: isos\n\tpath /x\n\tcontent iso\n"), 0o640); err != nil {
+	if err := os.WriteFile(p.Tree.Path(storage.File), []byte("dir: bak\n\tpath "+dump+"\n\tcontent backup\n\ndir: isos\n\tpath /x\n\tcontent iso\n"), 0o640); err != nil {
 		t.Fatal(err)
 	}
 	const want = `NOTE: this is only a preview and might not be what a subsequent
@@ -376,7 +377,7 @@ func TestConfigurationInBackups(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := os.WriteFile(filepath.Join(p.Tree, storage.File), []byte("dir: bak\n\tpath "+dir+"\n"), 0o640); err != nil {
+	if err := os.WriteFile(p.Tree.Path(storage.File), []byte("dir: bak\n\tpath "+dir+"\n"), 0o640); err != nil {
 		t.Fatal(err)
 	}
 	p.play(t, [][2]string{

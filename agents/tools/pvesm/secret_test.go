@@ -41,7 +41,7 @@ func TestSecretsGoToTheirFiles(t *testing.T) {
 		{"add pbs bad --server s --datastore d --encryption-key " + ring, "create storage failed: encryption-key: key file: invalid character 'c' looking for beginning of value\n255"},
 		{"add rbd bad --keyring " + key + ".none", "create storage failed: " + key + ".none does not exist\n255"},
 	})
-	text, err := os.ReadFile(filepath.Join(p.Tree, storage.File))
+	text, err := os.ReadFile(p.Tree.Path(storage.File))
 	if err != nil || strings.Contains(string(text), "geheim") || strings.Contains(string(text), "keyring") || strings.Contains(string(text), "bad") ||
 		!strings.Contains(string(text), "\tencryption-key "+opened.Fingerprint()+"\n\tmaster-pubkey 1\n") {
 		t.Errorf("%s\n%v", text, err)
@@ -52,7 +52,7 @@ func TestSecretsGoToTheirFiles(t *testing.T) {
 		"priv/storage/old.pw": "geheim2\n",
 	}
 	for name, want := range kept {
-		got, err := os.ReadFile(filepath.Join(p.Tree, name))
+		got, err := os.ReadFile(p.Tree.Path(name))
 		if err != nil || string(got) != want {
 			t.Errorf("%s: %q, %v", name, got, err)
 		}
@@ -61,7 +61,7 @@ func TestSecretsGoToTheirFiles(t *testing.T) {
 		{"set bak --delete encryption-key", "0"}, {"remove ceph", "0"}, {"remove fs", "0"}, {"remove old", "0"},
 	})
 	for name := range kept {
-		_, err := os.Stat(filepath.Join(p.Tree, name))
+		_, err := os.Stat(p.Tree.Path(name))
 		if stays := name == "priv/storage/bak.pw" || name == "priv/storage/bak.master.pem"; os.IsNotExist(err) == stays {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -72,7 +72,7 @@ func TestKeyIsMadeOnRequest(t *testing.T) {
 	p := newPlace(t, "")
 	p.Plugins["pbs"] = p.Plugins["nfs"]
 	p.play(t, [][2]string{{"add pbs bak --server s --datastore d --encryption-key autogen", "0"}})
-	text, err := os.ReadFile(filepath.Join(p.Tree, "priv/storage/bak.enc"))
+	text, err := os.ReadFile(p.Tree.Path("priv/storage/bak.enc"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,7 +80,7 @@ func TestKeyIsMadeOnRequest(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	config, err := os.ReadFile(filepath.Join(p.Tree, storage.File))
+	config, err := os.ReadFile(p.Tree.Path(storage.File))
 	if err != nil || !strings.Contains(string(config), "\tencryption-key "+key.Fingerprint()+"\n") {
 		t.Errorf("%s, %v", config, err)
 	}
@@ -93,7 +93,7 @@ func TestPasswordIsAskedFor(t *testing.T) {
 	if code := New(p).Run(t.Context(), args, strings.NewReader("typed in\n"), &out, &err); code != 0 || err.String() != "Enter Password: \n" {
 		t.Fatal(code, err.String())
 	}
-	if text, err := os.ReadFile(filepath.Join(p.Tree, "priv/storage/win.pw")); err != nil || string(text) != "password=typed in\n" {
+	if text, err := os.ReadFile(p.Tree.Path("priv/storage/win.pw")); err != nil || string(text) != "password=typed in\n" {
 		t.Errorf("%q, %v", text, err)
 	}
 }

@@ -21,7 +21,7 @@ func TestStreamsArrive(t *testing.T) {
 	p, disks := newPlace(t, ""), t.TempDir()
 	p.Run = host.System{}
 	p.Plugins = map[string]storage.Plugin{"dir": dir.Plugin{Run: host.System{}}}
-	if err := os.WriteFile(filepath.Join(p.Tree, storage.File), []byte("dir: disks\n\tpath "+disks+"\n\tcontent images\n"), 0o640); err != nil {
+	if err := os.WriteFile(p.Tree.Path(storage.File), []byte("dir: disks\n\tpath "+disks+"\n\tcontent images\n"), 0o640); err != nil {
 		t.Fatal(err)
 	}
 	content := bytes.Repeat([]byte("stream. "), 1<<17)

@@ -74,7 +74,7 @@ func prepareJob(ctx context.Context, n replication.Node, c *cli.Call) error {
 // the snapshot of the last run keeps all, and those of a recorded copy are never deleted.
 func pruneSnapshots(ctx context.Context, n replication.Node, c *cli.Call) (map[string]map[string]map[string]string, error) {
 	vmid, prefix := guestOfJob(c), replica.StatePrefix+c.Values["id"]+"_"
-	if g, found, err := view.Dir(n.Tree).Locate(vmid); err != nil || found && g.Node == n.Name {
+	if g, found, err := view.Of(n.Tree).Locate(vmid); err != nil || found && g.Node == n.Name {
 		return nil, errors.Join(err, fmt.Errorf("guest '%d' is on the local node", vmid))
 	}
 	release, err := n.Turns.Seize(ctx, vmid)
@@ -82,7 +82,7 @@ func pruneSnapshots(ctx context.Context, n replication.Node, c *cli.Call) (map[s
 		return nil, err
 	}
 	defer release()
-	r, err := replica.Read(view.Dir(n.Tree), vmid)
+	r, err := replica.Read(view.Of(n.Tree), vmid)
 	if err != nil {
 		return nil, err
 	}
@@ -119,7 +119,7 @@ func setState(n replication.Node, c *cli.Call) error {
 	if err := json.Unmarshal([]byte(c.Values["state"]), &states); err != nil {
 		return fmt.Errorf("state: %w", err)
 	}
-	jobs, err := replica.ReadJobs(view.Dir(n.Tree))
+	jobs, err := replica.ReadJobs(view.Of(n.Tree))
 	for target, state := range states {
 		i := slices.IndexFunc(jobs.All, func(j replica.Job) bool { return fmt.Sprint(j.VMID) == c.Values["vmid"] && "local/"+j.Target == target })
 		if state.Process = (host.Process{}); i < 0 {

@@ -10,6 +10,8 @@ import (
 	"etcpve/agents/replication"
 	"etcpve/agents/replication/remote"
 	"etcpve/cfs/cli/clitest"
+	"etcpve/cfs/layout/pvefs"
+	"etcpve/fixtures/guestlist"
 )
 
 func TestGeneratedTextsAreCurrent(t *testing.T) { clitest.Generated(t, New(remote.Node{})) }
@@ -37,20 +39,21 @@ func TestCommandsAreThoseOfProxmoxVE(t *testing.T) {
 }
 
 func TestCommandsEditTheFile(t *testing.T) {
-	n := replication.Node{Tree: t.TempDir(), Name: "n1", Dir: t.TempDir(), Logs: t.TempDir(), Turns: replica.Turns(t.TempDir())}
+	n := replication.Node{Tree: pvefs.At(t.TempDir()), Name: "n1", Dir: t.TempDir(), Logs: t.TempDir(), Turns: replica.Turns(t.TempDir())}
 	for _, name := range []string{"nodes/n1/qemu-server/100.conf", "nodes/n2/qemu-server/101.conf"} {
-		if err := os.MkdirAll(filepath.Join(n.Tree, filepath.Dir(name)), 0o755); err != nil {
+		if err := os.MkdirAll(n.Tree.Path(filepath.Dir(name)), 0o755); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.WriteFile(filepath.Join(n.Tree, name), []byte("memory: 64\n"), 0o640); err != nil {
+		if err := os.WriteFile(n.Tree.Path(name), []byte("memory: 64\n"), 0o640); err != nil {
 			t.Fatal(err)
 		}
 	}
+	guestlist.WriteSingleNode(t, n.Tree)
 	expect := func(line, want string) {
 		t.Helper()
 		var out strings.Builder
 		New(remote.Node{Node: n}).Run(t.Context(), strings.Fields(line), nil, &out, &out)
-		file, _ := os.ReadFile(filepath.Join(n.Tree, replica.File))
+		file, _ := os.ReadFile(n.Tree.Path(replica.File))
 		if got := strings.Join(strings.Fields(out.String()+" | "+string(file)+" |"), " "); !strings.Contains(got, want) {
 			t.Errorf("%s: got %q, want it to contain %q", line, got, want)
 		}
@@ -85,11 +88,11 @@ func TestCommandsEditTheFile(t *testing.T) {
 	}
 	expect("status", "1 the copy of 1970-01-02T00:00:00Z is older than max-age")
 	expect("copies", "s no |")
-	if err := os.WriteFile(filepath.Join(n.Tree, "nodes/n1/qemu-server/100.conf"), []byte("scsi1: local:100/vm-100-disk-1.raw\n"), 0o640); err != nil {
+	if err := os.WriteFile(n.Tree.Path("nodes/n1/qemu-server/100.conf"), []byte("scsi1: local:100/vm-100-disk-1.raw\n"), 0o640); err != nil {
 		t.Fatal(err)
 	}
 	expect("copies", "a takeover on n2 would remove from the configuration: scsi1 (local:100/vm-100-disk-1.raw) |")
-	members := filepath.Join(n.Tree, ".members")
+	members := n.Tree.Path(".members")
 	if err := os.WriteFile(members, []byte(`{"nodename":"n1","cluster":{"quorate":1},"nodelist":{"n1":{"online":1}}}`), 0o640); err != nil {
 		t.Fatal(err)
 	}
@@ -107,7 +110,7 @@ func TestCommandsEditTheFile(t *testing.T) {
 	expect("delete 100-0", "remove_job full")
 	expect("delete 100-0 --force", "| |")
 
-	if err := os.WriteFile(filepath.Join(n.Tree, replica.File), []byte("local: 100-0\n\ttarget n2\n\nlocal: 100-1\n\ttarget n2\n"), 0o640); err != nil {
+	if err := os.WriteFile(n.Tree.Path(replica.File), []byte("local: 100-0\n\ttarget n2\n\nlocal: 100-1\n\ttarget n2\n"), 0o640); err != nil {
 		t.Fatal(err)
 	}
 	expect("status", "100-1 Yes local/n2 - - - 1 job 100-1 is not run")

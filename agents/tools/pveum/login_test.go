@@ -2,15 +2,15 @@ package pveum
 
 import (
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"etcpve/agents/access"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // typed runs a command to which somebody types.
-func typed(t *testing.T, tree, line, input string) string {
+func typed(t *testing.T, tree pvefs.Tree, line, input string) string {
 	t.Helper()
 	var out, err strings.Builder
 	toolAt(tree).Run(t.Context(), strings.Fields(line), strings.NewReader(input), &out, &err)
@@ -18,7 +18,7 @@ func typed(t *testing.T, tree, line, input string) string {
 }
 
 func TestPasswordsOpen(t *testing.T) {
-	tree := newTree(t)
+	tree := pvefs.At(newTree(t))
 	agent := access.NewAgent(access.Options{Tree: tree, Node: "n1"})
 	if err := agent.Apply(t.Context(), "", access.Replacement{}); err != nil {
 		t.Fatal(err)
@@ -60,12 +60,12 @@ func TestPasswordsOpen(t *testing.T) {
 }
 
 func TestSecondFactors(t *testing.T) {
-	tree := newTree(t)
+	tree := pvefs.At(newTree(t))
 	if err := access.NewAgent(access.Options{Tree: tree, Node: "n1"}).Apply(t.Context(), "", access.Replacement{}); err != nil {
 		t.Fatal(err)
 	}
 	const factors = `{"users":{"ann@pve":{"totp":[{"id":"a1","description":"phone"},{"id":"a2","description":"key"}],"totp-locked":true},"bob@pam":{}}}`
-	if err := os.WriteFile(filepath.Join(tree, "priv/tfa.cfg"), []byte(factors), 0o600); err != nil {
+	if err := os.WriteFile(tree.Path("priv/tfa.cfg"), []byte(factors), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range [][2]string{
@@ -88,7 +88,7 @@ func TestSecondFactors(t *testing.T) {
 }
 
 func TestRealms(t *testing.T) {
-	tree := newTree(t)
+	tree := pvefs.At(newTree(t))
 	const ldap = "ldap: corp\n\tbase_dn dc=example\n\tmode ldap\n\tserver1 127.0.0.1\n\tuser_attr uid\n"
 	for _, c := range []struct{ line, want, file string }{
 		{"realm list --noborder", "realm type comment                           tfa\npam   pam  Linux PAM standard authentication\npve   pve  Proxmox VE authentication server\n", ""},
@@ -107,11 +107,11 @@ func TestRealms(t *testing.T) {
 		if got := pveum(t, tree, c.line); got != c.want && !(strings.HasSuffix(c.want, ": ") && strings.HasPrefix(got, c.want)) {
 			t.Errorf("%s: %q; want %q", c.line, got, c.want)
 		}
-		text, err := os.ReadFile(filepath.Join(tree, "domains.cfg"))
+		text, err := os.ReadFile(tree.Path("domains.cfg"))
 		if err != nil && c.file != "" || string(text) != c.file {
 			t.Errorf("%s: %v, the file is\n%s", c.line, err, text)
 		}
-		_, err = os.Stat(filepath.Join(tree, "priv/realm/corp.pw"))
+		_, err = os.Stat(tree.Path("priv/realm/corp.pw"))
 		if is := strings.Contains(c.file, "corp"); is != (err == nil) {
 			t.Errorf("%s: password: %v", c.line, err)
 		}

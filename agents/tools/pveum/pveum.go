@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -18,10 +17,11 @@ import (
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/user"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // New returns the tool for a cluster file system and its methods.
-func New(tree string, methods []method.Method) *cli.Tool {
+func New(tree pvefs.Tree, methods []method.Method) *cli.Tool {
 	user := method.Find(methods, "GET /access/users/{userid}")
 	return tools.Face{Name: "pveum", Summary: "manage users and permissions", Methods: methods, Own: own(tree, methods),
 		Ways: map[string]tools.Way{
@@ -44,7 +44,7 @@ func New(tree string, methods []method.Method) *cli.Tool {
 }
 
 // own are the commands that no method of the API is behind.
-func own(tree string, methods []method.Method) []cli.Command {
+func own(tree pvefs.Tree, methods []method.Method) []cli.Command {
 	id := cli.Param{Name: "userid", Rule: schema.Named("pve-userid").Long(64).Must().Help("User ID, in the form name@realm.")}
 	anybody := cli.Param{Name: "userid", Rule: schema.Named("pve-userid").Long(64).Help("User ID, in the form name@realm."), Optional: true}
 	token := cli.Param{Name: "tokenid", Rule: schema.Matching(`[A-Za-z][A-Za-z0-9\.\-_]+`).Must().Help("Name of the API token. It only has to be unique for this user.")}
@@ -148,8 +148,8 @@ func printPermissions(c *cli.Call, answer any) error {
 	return err
 }
 
-func listFactors(tree string, c *cli.Call) error {
-	text, err := os.ReadFile(filepath.Join(tree, user.FactorFile))
+func listFactors(tree pvefs.Tree, c *cli.Call) error {
+	text, err := tree.ReadFile(user.FactorFile)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}

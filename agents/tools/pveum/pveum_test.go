@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/access/methods"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/cli/clitest"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/guestlist"
 	"etcpve/plugins/realm/pve"
 )
@@ -21,9 +22,9 @@ import (
 func newTree(t *testing.T) string {
 	t.Helper()
 	t.Setenv("LC_ALL", "C")
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	for name, text := range map[string]string{"nodes/n1/qemu-server/100.conf": "", "nodes/n1/lxc/101.conf": "", "storage.cfg": "dir: nas\n\tpath /x\n", "priv/lock/.keep": "", "pve-www.key": "a key\n", ".members": `{"nodename":"n1","version":0}`} {
-		path := filepath.Join(tree, name)
+		path := tree.Path(name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -32,17 +33,17 @@ func newTree(t *testing.T) string {
 		}
 	}
 	guestlist.Write(t, tree)
-	return tree
+	return tree.Dir()
 }
 
-func toolAt(tree string) *cli.Tool {
+func toolAt(tree pvefs.Tree) *cli.Tool {
 	return New(tree, methods.Table(methods.Options{Tree: tree, Node: "n1", Who: access.NewAuthenticator(tree),
-		Realms: access.Realms{"pve": pve.Realm{Tree: tree}}, Log: slog.New(slog.DiscardHandler), Failures: filepath.Join(tree, "failures")}))
+		Realms: access.Realms{"pve": pve.Realm{Tree: tree}}, Log: slog.New(slog.DiscardHandler), Failures: tree.Path("failures")}))
 }
 
 // pveum runs a command line, in which ~ is a blank, and returns all it says,
 // with the exit code last unless it is 0.
-func pveum(t *testing.T, tree, line string) string {
+func pveum(t *testing.T, tree pvefs.Tree, line string) string {
 	t.Helper()
 	args := strings.Fields(line)
 	for i := range args {
@@ -56,9 +57,9 @@ func pveum(t *testing.T, tree, line string) string {
 	return out.String() + err.String()
 }
 
-func read(t *testing.T, tree, name string) string {
+func read(t *testing.T, tree pvefs.Tree, name string) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(tree, name))
+	text, err := os.ReadFile(tree.Path(name))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +67,7 @@ func read(t *testing.T, tree, name string) string {
 }
 
 func TestCommandsEditTheirLines(t *testing.T) {
-	tree := newTree(t)
+	tree := pvefs.At(newTree(t))
 	text := ""
 	for _, c := range []struct {
 		line  string
@@ -107,7 +108,7 @@ func TestCommandsEditTheirLines(t *testing.T) {
 }
 
 func TestCommandsRefuse(t *testing.T) {
-	tree := newTree(t)
+	tree := pvefs.At(newTree(t))
 	for _, line := range []string{"user add ann@pve", "group add ops", "role add Mine", "pool add web", "pool modify web --vms 100 --storage nas", "pool add web/db"} {
 		if got := pveum(t, tree, line); got != "" {
 			t.Fatalf("%s: %s", line, got)
@@ -146,7 +147,7 @@ func TestCommandsRefuse(t *testing.T) {
 }
 
 func TestASecretIsShownOnceAndOpens(t *testing.T) {
-	tree := newTree(t)
+	tree := pvefs.At(newTree(t))
 	who := access.NewAuthenticator(tree)
 	opens := func(secret string) bool {
 		c, err := who.VerifyToken("PVEAPIToken=root@pam!ci=" + secret)
@@ -171,8 +172,8 @@ func TestASecretIsShownOnceAndOpens(t *testing.T) {
 }
 
 func TestDeletedUsersLeaveNothing(t *testing.T) {
-	tree := newTree(t)
-	factors := filepath.Join(tree, "priv/tfa.cfg")
+	tree := pvefs.At(newTree(t))
+	factors := tree.Path("priv/tfa.cfg")
 	if err := os.WriteFile(factors, []byte(`{"users":{"ann@pve":{"totp":[]},"bob@pam":{}}}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -187,10 +188,10 @@ func TestDeletedUsersLeaveNothing(t *testing.T) {
 }
 
 func TestLists(t *testing.T) {
-	tree := newTree(t)
+	tree := pvefs.At(newTree(t))
 	const people = "user:ann@pve:1:7:Ann:::the intern::\ntoken:ann@pve!ci:0:1:x:\nuser:bob@corp:0:0::::::\ngroup:ops:ann@pve,bob@corp::\n" +
 		"pool:web:front:100,101,999:nas:\nrole:Look:VM.Audit:\nacl:1:/vms:@ops:Look:\nacl:0:/vms:ann@pve!ci:Look:\nacl:0:/pool:ann@pve:PVEPoolAdmin:\n"
-	if err := os.WriteFile(filepath.Join(tree, "user.cfg"), []byte(people), 0o640); err != nil {
+	if err := os.WriteFile(tree.Path("user.cfg"), []byte(people), 0o640); err != nil {
 		t.Fatal(err)
 	}
 	for line, want := range map[string]string{
@@ -226,10 +227,10 @@ func TestLists(t *testing.T) {
 	}
 }
 
-func TestGeneratedTextsAreCurrent(t *testing.T) { clitest.Generated(t, toolAt("")) }
+func TestGeneratedTextsAreCurrent(t *testing.T) { clitest.Generated(t, toolAt(pvefs.Tree{})) }
 
 func TestCommandsAreThoseOfProxmoxVE(t *testing.T) {
-	clitest.Check(t, toolAt(""), map[string]string{
+	clitest.Check(t, toolAt(pvefs.Tree{}), map[string]string{
 		"user unlock":          "Proxmox VE has no limit for wrong passwords",
 		"user restore-secrets": "Proxmox VE leaves secrets alone when user.cfg is edited",
 		"realm confirm":        "Proxmox VE goes by names alone",
@@ -240,7 +241,7 @@ func TestCommandsAreThoseOfProxmoxVE(t *testing.T) {
 }
 
 func TestABindPasswordIsAskedForOnlyWithoutAValue(t *testing.T) {
-	tree := newTree(t)
+	tree := pvefs.At(newTree(t))
 	pveum(t, tree, "realm add corp --type ldap --server1 ldap --mode ldap --base_dn dc=x --user_attr uid")
 	for given, want := range map[string]string{"": "typed\n", "-given": "-given\n"} {
 		var said strings.Builder

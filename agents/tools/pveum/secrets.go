@@ -10,10 +10,11 @@ import (
 	"etcpve/cfs/format/clusterlog"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/user"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // restoreSecretsCommand has no API method: whoever may add a user must not get an earlier user's secrets.
-func restoreSecretsCommand(tree string) cli.Command {
+func restoreSecretsCommand(tree pvefs.Tree) cli.Command {
 	return cli.Command{
 		Words:   "user restore-secrets",
 		Summary: "Restore the password, second factors and token secrets that an edit of user.cfg has deleted. Newer ones stay.",

@@ -42,9 +42,9 @@ func (p Node) load(vmid uint32) (view.Guest, error) {
 func (p Node) find(vmid uint32) (layout.Guest, bool) {
 	id := strconv.FormatUint(uint64(vmid), 10)
 	for _, kind := range []layout.Kind{layout.QEMU, layout.LXC} {
-		found, _ := filepath.Glob(filepath.Join(p.Tree, "nodes/*", kind.Dir(), id+".conf")) // the pattern is well formed
+		found, _ := filepath.Glob(p.Tree.Path("nodes/*", kind.Dir(), id+".conf")) // the pattern is well formed
 		for _, path := range found {
-			if rel, err := filepath.Rel(p.Tree, path); err == nil {
+			if rel, err := filepath.Rel(p.Tree.Dir(), path); err == nil {
 				return layout.GuestOf(rel)
 			}
 		}

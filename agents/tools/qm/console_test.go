@@ -25,7 +25,6 @@ import (
 	"etcpve/agents/qemu"
 	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/prepare/storages"
-	"etcpve/cfs/layout/draft"
 	"etcpve/fixtures/await"
 )
 
@@ -54,14 +53,14 @@ func newGuest(t *testing.T) Node {
 	}
 	p := newPlace(t)
 	for _, vmid := range []string{"100", "101"} { // they are not this test's
-		must(t, os.Remove(filepath.Join(p.Tree, "nodes/n1/qemu-server", vmid+".conf")))
+		must(t, os.Remove(p.Tree.Path("nodes/n1/qemu-server", vmid+".conf")))
 	}
 	must(t, os.Remove(filepath.Join(p.RunDir, "101.json")))
 	image := filepath.Join(t.TempDir(), "boot.raw")
 	must(t, os.WriteFile(image, append(append(echo, make([]byte, 510-len(echo))...), 0x55, 0xaa), 0o644))
 	must(t, os.Truncate(image, 1<<20))
 	conf := "memory: 32\nbootdisk: ide0\nboot: order=ide0\nide0: " + image + "\nserial0: socket\nagent: 1\ntablet: 0\nballoon: 16\n"
-	must(t, draft.Save(filepath.Join(p.Tree, "nodes/n1/qemu-server/300.conf"), []byte(conf), 0o644))
+	must(t, p.Tree.Save("nodes/n1/qemu-server/300.conf", []byte(conf)))
 	p.beginVMs(t)
 	if got := p.qm(t, "start 300"); got != "warning: kvm: the VM is emulated, which is very slow: KVM is disabled for this agent\n0" {
 		t.Fatalf("start: %q", got)

@@ -33,9 +33,9 @@ snapshot changed; sed -i 's|^parentCID=.*|parentCID=12345678|' changed/d-000001.
 
 func TestImportOfWhatOtherProductsExport(t *testing.T) {
 	p, dir := newPlace(t), t.TempDir()
-	storages, err := os.ReadFile(filepath.Join(p.Tree, "storage.cfg"))
+	storages, err := os.ReadFile(p.Tree.Path("storage.cfg"))
 	must(t, err)
-	must(t, os.WriteFile(filepath.Join(p.Tree, "storage.cfg"), fmt.Appendf(storages, "\ndir: depot\n\tpath %s\n\tcontent import\n", dir), 0o644))
+	must(t, os.WriteFile(p.Tree.Path("storage.cfg"), fmt.Appendf(storages, "\ndir: depot\n\tpath %s\n\tcontent import\n", dir), 0o644))
 	dir += "/import/"
 	content := bytes.Repeat([]byte("appliance-disk-1"), 1<<16)
 	must(t, os.Mkdir(dir, 0o755))

@@ -24,7 +24,7 @@ func newAgentGuest(t *testing.T) Node {
 		t.Skip(err)
 	}
 	p := newPlace(t)
-	must(t, os.WriteFile(filepath.Join(p.Tree, "nodes/n1/qemu-server/101.conf"), []byte("agent: 1\n"), 0o644))
+	must(t, os.WriteFile(p.Tree.Path("nodes/n1/qemu-server/101.conf"), []byte("agent: 1\n"), 0o644))
 	socket := cmdline.RunFile(p.RunDir, 101, "qga")
 	agent := exec.Command(program, "-m", "unix-listen", "-p", socket, "-t", p.RunDir, "-f", filepath.Join(p.RunDir, "ga.pid"))
 	must(t, agent.Start())

@@ -51,9 +51,9 @@ func TestImport(t *testing.T) {
 		t.Skip(err)
 	}
 	p, dir := newPlace(t), t.TempDir()
-	storages, err := os.ReadFile(filepath.Join(p.Tree, "storage.cfg"))
+	storages, err := os.ReadFile(p.Tree.Path("storage.cfg"))
 	must(t, err)
-	must(t, os.WriteFile(filepath.Join(p.Tree, "storage.cfg"), fmt.Appendf(storages, "\ndir: depot\n\tpath %s\n\tcontent import\n", dir), 0o644))
+	must(t, os.WriteFile(p.Tree.Path("storage.cfg"), fmt.Appendf(storages, "\ndir: depot\n\tpath %s\n\tcontent import\n", dir), 0o644))
 	depot := filepath.Join(dir, "import")
 	must(t, os.MkdirAll(depot, 0o755))
 	raw := filepath.Join(dir, "raw")
@@ -99,9 +99,9 @@ func TestImport(t *testing.T) {
 // TestImportCreatesBlankDisksAndWarns also has a file whose name is not valid in a volume ID.
 func TestImportCreatesBlankDisksAndWarns(t *testing.T) {
 	p, dir := newPlace(t), t.TempDir()
-	storages, err := os.ReadFile(filepath.Join(p.Tree, "storage.cfg"))
+	storages, err := os.ReadFile(p.Tree.Path("storage.cfg"))
 	must(t, err)
-	must(t, os.WriteFile(filepath.Join(p.Tree, "storage.cfg"), fmt.Appendf(storages, "\ndir: depot\n\tpath %s\n\tcontent import\n", dir), 0o644))
+	must(t, os.WriteFile(p.Tree.Path("storage.cfg"), fmt.Appendf(storages, "\ndir: depot\n\tpath %s\n\tcontent import\n", dir), 0o644))
 	manifest := strings.NewReplacer("disk.vmdk", "disk%20(1).raw", "VmxNet3", "PCNet32",
 		"</DiskSection>", `<Disk diskId="blank" capacity="3000000"/></DiskSection>`,
 		"</VirtualHardwareSection>", "<Item><ResourceType>17</ResourceType><HostResource>ovf:/disk/blank</HostResource><Parent>7</Parent></Item></VirtualHardwareSection>",
@@ -125,7 +125,7 @@ func TestImportCreatesBlankDisksAndWarns(t *testing.T) {
 // storagePath returns where the storage "local" keeps its files.
 func storagePath(t *testing.T, p Node) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(p.Tree, "storage.cfg"))
+	text, err := os.ReadFile(p.Tree.Path("storage.cfg"))
 	must(t, err)
 	_, rest, _ := strings.Cut(string(text), "dir: local\n\tpath ")
 	path, _, _ := strings.Cut(rest, "\n")

@@ -4,16 +4,15 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 )
 
 func TestImportAVMwareFolder(t *testing.T) {
 	p, dir := newPlace(t), t.TempDir()
-	storages, err := os.ReadFile(filepath.Join(p.Tree, "storage.cfg"))
+	storages, err := os.ReadFile(p.Tree.Path("storage.cfg"))
 	must(t, err)
-	must(t, os.WriteFile(filepath.Join(p.Tree, "storage.cfg"), fmt.Appendf(storages, "\ndir: esx\n\tpath %s\n\tcontent import\n\tcontent-dirs import=/\n", dir), 0o644))
+	must(t, os.WriteFile(p.Tree.Path("storage.cfg"), fmt.Appendf(storages, "\ndir: esx\n\tpath %s\n\tcontent import\n\tcontent-dirs import=/\n", dir), 0o644))
 	shell := func(script string) {
 		t.Helper()
 		if out, err := exec.Command("sh", "-ec", `mkdir -p "$0/win"; cd "$0/win"; `+script, dir).CombinedOutput(); err != nil {

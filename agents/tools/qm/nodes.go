@@ -3,8 +3,6 @@ package qm
 import (
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 
 	"etcpve/cfs/cli"
@@ -40,13 +38,13 @@ func anywhere(p Node) []cli.Command {
 
 // of returns the place of a VM that is on another node.
 func (p Node) of(vmid uint32) (there Node, remote bool) {
-	if _, err := os.Stat(filepath.Join(p.Tree, p.view().Path(vmid))); err == nil {
+	if _, err := p.Tree.Stat(p.view().Path(vmid)); err == nil {
 		return p, false
 	}
-	nodes, _ := os.ReadDir(filepath.Join(p.Tree, "nodes")) // the command says that it finds nothing
+	nodes, _ := p.Tree.ReadDir("nodes") // the command says that it finds nothing
 	for _, node := range nodes {
 		path := layout.Guest{VMID: vmid, Node: node.Name(), Kind: layout.QEMU}.Path()
-		if _, err := os.Stat(filepath.Join(p.Tree, path)); err == nil {
+		if _, err := p.Tree.Stat(path); err == nil {
 			return p.on(node.Name()), true
 		}
 	}

@@ -23,7 +23,7 @@ func TestACopySaysHowFarItIs(t *testing.T) {
 	content := make([]byte, 48<<20)
 	_, _ = rand.Read(content) // never fails
 	must(t, os.WriteFile(disk, content, 0o600))
-	must(t, os.WriteFile(filepath.Join(p.Tree, "storage.cfg"), fmt.Appendf(nil, "dir: local\n\tpath %s\n\tcontent images\n\tbwlimit clone=12288\n", t.TempDir()), 0o644))
+	must(t, os.WriteFile(p.Tree.Path("storage.cfg"), fmt.Appendf(nil, "dir: local\n\tpath %s\n\tcontent images\n\tbwlimit clone=12288\n", t.TempDir()), 0o644))
 
 	log := p.qm(t, "disk import 100 "+disk+" local")
 	if !regexp.MustCompile(`(?m)^transferred [1-4]?[0-9]\.[0-9] MiB of 48\.0 MiB \([1-9]?[0-9]\.[0-9]{2}%\) in [0-9]+s$`).MatchString(log) ||

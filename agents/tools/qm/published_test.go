@@ -35,7 +35,7 @@ func TestImagesAreImportedAsTheyArePublished(t *testing.T) {
 	}
 	list := entry("box/1", "box.img", sum("box.img")) + entry("box/2", "box.img.xz", sum("box.img.xz")) + entry("box/3", "box.img", sum("box.raw")) +
 		entry("box/4", "above.qcow2.gz", sum("above.qcow2.gz"))
-	must(t, os.WriteFile(filepath.Join(p.Tree, "cloud-images.cfg"), []byte(list), 0o644))
+	must(t, os.WriteFile(p.Tree.Path("cloud-images.cfg"), []byte(list), 0o644))
 
 	const create = "create %d --scsi0 local:0,import-from="
 	for i, c := range []struct{ command, refusal string }{

@@ -19,13 +19,14 @@ import (
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Node is where the tool works.
 type Node struct {
-	Tree   string // the cluster file system
-	Node   string // the local node
-	RunDir string // of the node's VMs
+	Tree   pvefs.Tree // the cluster file system
+	Node   string     // the local node
+	RunDir string     // of the node's VMs
 
 	TaskLogs string // where the logs of tasks are
 	Storages storage.Catalog

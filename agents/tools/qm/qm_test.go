@@ -24,6 +24,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/cli/clitest"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/mounted"
 	"etcpve/plugins/storage/dir"
 )
@@ -37,13 +38,13 @@ func newPlace(t *testing.T) Node {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(run) })
-	p := Node{Tree: mounted.Node(t, "n1"), Node: "n1", RunDir: run, TaskLogs: t.TempDir()}
+	p := Node{Tree: pvefs.At(mounted.Node(t, "n1")), Node: "n1", RunDir: run, TaskLogs: t.TempDir()}
 	for path, text := range map[string]string{
 		"nodes/n1/qemu-server/100.conf": "#Fürst: a%3Ab\nmemory: 1024\nname: web\nscsi0: local:100/a.raw,size=2G\nbogus: 1\n[PENDING]\nmemory: 2048\ndelete: !name\n[snap]\nmemory: 512\n",
 		"nodes/n1/qemu-server/101.conf": "cores: 2\nlock: backup\n",
 		"nodes/n2/qemu-server/200.conf": "cipassword: geheim\ncores: 1\n",
 	} {
-		name := filepath.Join(p.Tree, path)
+		name := p.Tree.Path(path)
 		if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -51,7 +52,7 @@ func newPlace(t *testing.T) Node {
 			t.Fatal(err)
 		}
 	}
-	must(t, os.WriteFile(filepath.Join(p.Tree, "power/101"), []byte("running\n"), 0o644))
+	must(t, os.WriteFile(p.Tree.Path("power/101"), []byte("running\n"), 0o644))
 	p.beginTasks(t)
 	p.Storages = p.catalog()
 	p.Volumes = storages.Resolver{Catalog: p.Storages}
@@ -72,11 +73,11 @@ func newPlace(t *testing.T) Node {
 // beginTasks runs the agent of tasks, with a storage of files.
 func (p Node) beginTasks(t *testing.T) {
 	t.Helper()
-	if err := os.MkdirAll(filepath.Join(p.Tree, task.Dir("n1")), 0o755); err != nil {
+	if err := os.MkdirAll(p.Tree.Path(task.Dir("n1")), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	storages := fmt.Sprintf("dir: local\n\tpath %s\n\tcontent images\n", t.TempDir())
-	if err := os.WriteFile(filepath.Join(p.Tree, "storage.cfg"), []byte(storages), 0o644); err != nil {
+	if err := os.WriteFile(p.Tree.Path("storage.cfg"), []byte(storages), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	log := slog.New(slog.DiscardHandler)
@@ -156,7 +157,7 @@ func TestSetChangesOnlyWhatIsAsked(t *testing.T) {
 	if got, want := p.qm(t, "set 100 --cores 4 --delete memory --revert name"), "update VM 100: -cores 4 -delete memory -revert name\n0"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
-	text, err := os.ReadFile(filepath.Join(p.Tree, "nodes/n1/qemu-server/100.conf"))
+	text, err := os.ReadFile(p.Tree.Path("nodes/n1/qemu-server/100.conf"))
 	want := "#Fürst: a%3Ab\ncores: 4\nname: web\nscsi0: local:100/a.raw,size=2G\nbogus: 1\n[snap]\nmemory: 512\n"
 	if string(text) != want || err != nil {
 		t.Errorf("%q, %v; want %q", text, err, want)
@@ -250,7 +251,7 @@ func TestImportOVF(t *testing.T) {
 func TestCloudInit(t *testing.T) {
 	p := newPlace(t)
 	conf := "ciuser: joe\nide2: local:500/vm-500-cloudinit.qcow2,media=cdrom\nipconfig0: ip=dhcp\nname: cloud\nnet0: virtio=BC:24:11:00:00:01\n[special:cloudinit]\nciuser: ann\nname: cloud\nnameserver: 1.1.1.1\n"
-	if err := os.WriteFile(filepath.Join(p.Tree, "nodes/n1/qemu-server/500.conf"), []byte(conf), 0o644); err != nil {
+	if err := os.WriteFile(p.Tree.Path("nodes/n1/qemu-server/500.conf"), []byte(conf), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if got, want := p.qm(t, "cloudinit pending 500"), "cur ciuser: ann\nnew ciuser: joe\nnew ipconfig0: ip=dhcp\ncur name: cloud\ndel nameserver: 1.1.1.1\n0"; got != want {
@@ -266,10 +267,10 @@ func TestCloudInit(t *testing.T) {
 // TestHADecidesWhatRuns passes wishes on where HA looks after a VM.
 func TestHADecidesWhatRuns(t *testing.T) {
 	p := newPlace(t)
-	must(t, os.MkdirAll(filepath.Join(p.Tree, "ha"), 0o755))
-	must(t, os.MkdirAll(filepath.Join(p.Tree, "priv/lock"), 0o755))
+	must(t, os.MkdirAll(p.Tree.Path("ha"), 0o755))
+	must(t, os.MkdirAll(p.Tree.Path("priv/lock"), 0o755))
 	write := func(text string) {
-		must(t, os.WriteFile(filepath.Join(p.Tree, "ha/resources.cfg"), []byte(text), 0o644))
+		must(t, os.WriteFile(p.Tree.Path("ha/resources.cfg"), []byte(text), 0o644))
 	}
 	write("vm: 100\n\tmax_restart 2\n\tstate stopped\n")
 	for _, c := range [][2]string{
@@ -288,7 +289,7 @@ func TestHADecidesWhatRuns(t *testing.T) {
 		"ha/crm_commands":  "stop vm:100 0\nstop vm:100 60\nstop vm:100 5\n",
 		"power/100":        "stopped\n", // of the last one, which is not HA's
 	} {
-		if text, err := os.ReadFile(filepath.Join(p.Tree, path)); string(text) != want || err != nil {
+		if text, err := os.ReadFile(p.Tree.Path(path)); string(text) != want || err != nil {
 			t.Errorf("%s: %q, %v; want %q", path, text, err, want)
 		}
 	}
@@ -310,7 +311,7 @@ func TestFilesAndQuestionsOfSet(t *testing.T) {
 		t.Skip(err)
 	}
 	p := newPlace(t)
-	must(t, os.WriteFile(filepath.Join(p.Tree, "nodes/n1/qemu-server/102.conf"), []byte("memory: 16\n"), 0o644))
+	must(t, os.WriteFile(p.Tree.Path("nodes/n1/qemu-server/102.conf"), []byte("memory: 16\n"), 0o644))
 	keys := filepath.Join(t.TempDir(), "id.pub")
 	must(t, os.WriteFile(keys, []byte("ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIBdsXH3y03r7A8I/o/vfU4rdP7ildQ3TI/oQ5CDzlZgy me@here\n"), 0o644))
 	image := filepath.Join(t.TempDir(), "disk.raw")
@@ -326,11 +327,11 @@ func TestFilesAndQuestionsOfSet(t *testing.T) {
 			t.Errorf("%q lacks %q", got, want)
 		}
 	}
-	text, err := os.ReadFile(filepath.Join(p.Tree, "nodes/n1/qemu-server/102.conf"))
+	text, err := os.ReadFile(p.Tree.Path("nodes/n1/qemu-server/102.conf"))
 	if err != nil || !strings.Contains(string(text), "cipassword: $5$") || !strings.Contains(out.String(), "-cipassword <hidden>") {
 		t.Errorf("%v: %s%s", err, text, out.String())
 	}
-	windows := filepath.Join(p.Tree, "nodes/n1/qemu-server/103.conf")
+	windows := p.Tree.Path("nodes/n1/qemu-server/103.conf")
 	must(t, os.WriteFile(windows, []byte("ostype: win11\n"), 0o644))
 	p.qm(t, "set 103 --cipassword secret")
 	if text, err := os.ReadFile(windows); !strings.Contains(string(text), "cipassword: secret\n") || err != nil {

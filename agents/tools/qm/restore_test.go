@@ -3,7 +3,6 @@ package qm
 import (
 	"errors"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -38,7 +37,7 @@ func TestRestore(t *testing.T) {
 		t.Errorf("from standard input: exit status %d", code)
 	}
 	for vmid, name := range map[string]string{"303": "name: old\n", "300": "name: old\n", "301": "name: new\n"} {
-		text, err := os.ReadFile(filepath.Join(p.Tree, "nodes/n1/qemu-server", vmid+".conf"))
+		text, err := os.ReadFile(p.Tree.Path("nodes/n1/qemu-server", vmid+".conf"))
 		if err != nil || !strings.Contains(string(text), name) || !strings.Contains(string(text), "scsi0: local:"+vmid+"/vm-"+vmid+"-disk-0.raw") {
 			t.Errorf("%s: %v\n%s", vmid, err, text)
 		}

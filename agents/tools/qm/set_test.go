@@ -3,19 +3,17 @@ package qm
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
 )
 
 // say writes what the agent of VM 101, which runs, says of a text of its file.
 func (p Node) say(t *testing.T, text, more string) {
 	t.Helper()
-	path := filepath.Join(p.Tree, ".status/nodes/n1/qemu-server/101.conf")
+	path := p.Tree.Path(".status/nodes/n1/qemu-server/101.conf")
 	must(t, os.WriteFile(path, []byte("state: pending\ndigest: "+layout.Digest(text)+"\n"+more), 0o644))
 }
 
@@ -39,9 +37,9 @@ func TestSetFailsWithWhatTheAgentCouldNotDo(t *testing.T) {
 // however they came into the file.
 func TestWhatWaitsIsShownAndTakenBack(t *testing.T) {
 	p := newPlace(t)
-	conf := filepath.Join(p.Tree, "nodes/n1/qemu-server/101.conf")
+	conf := "nodes/n1/qemu-server/101.conf"
 	const text = "cores: 2\nsata1: none,media=cdrom\n"
-	must(t, draft.Save(conf, []byte(text), 0o644))
+	must(t, p.Tree.Save(conf, []byte(text)))
 	p.say(t, text, "current: cores: 1\ncurrent: machine: q35\npending: cores: needs restart\npending: machine: needs restart\npending: sata1: needs restart\n")
 	for _, c := range [][2]string{
 		{"pending 101", "cur cores: 1\nnew cores: 2\ndel machine: q35\nnew sata1: none,media=cdrom\n0"},
@@ -58,7 +56,7 @@ func TestWhatWaitsIsShownAndTakenBack(t *testing.T) {
 	if got := p.qm(t, "set 101 --revert cores,machine"); got != "update VM 101: -revert cores,machine\n0" {
 		t.Error(got)
 	}
-	if got, err := os.ReadFile(conf); string(got) != reverted || err != nil {
+	if got, err := os.ReadFile(p.Tree.Path(conf)); string(got) != reverted || err != nil {
 		t.Errorf("%q, %v; want %q", got, err, reverted)
 	}
 }
@@ -67,7 +65,7 @@ func TestWhatWaitsIsShownAndTakenBack(t *testing.T) {
 // some by tasks, while somebody edits the file.
 func TestNoSetIsLost(t *testing.T) {
 	p := newPlace(t)
-	path := filepath.Join(p.Tree, "nodes/n1/qemu-server/100.conf")
+	path := "nodes/n1/qemu-server/100.conf"
 	for round := range 10 {
 		var all sync.WaitGroup
 		want := []string{fmt.Sprint("cores: ", round%8+1), fmt.Sprint("name: n", round), fmt.Sprint("memory: ", 512+round), []string{"ostype: l26", "ostype: other"}[round%2]}
@@ -80,7 +78,7 @@ func TestNoSetIsLost(t *testing.T) {
 			})
 		}
 		all.Go(func() {
-			err := draft.Edit(t.Context(), path, 0o640, func(text string) (string, error) {
+			err := p.Tree.Edit(t.Context(), path, func(text string) (string, error) {
 				return strings.Replace(text, "bogus: 1", "bogus: 11", 1), nil
 			})
 			if err != nil {
@@ -88,7 +86,7 @@ func TestNoSetIsLost(t *testing.T) {
 			}
 		})
 		all.Wait()
-		text, err := os.ReadFile(path)
+		text, err := os.ReadFile(p.Tree.Path(path))
 		if err != nil {
 			t.Fatal(err)
 		}

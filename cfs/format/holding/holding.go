@@ -134,7 +134,7 @@ func (r Record) InForce(v *view.View) (Record, error) {
 		return Record{}, nil
 	}
 	m, err := v.Members()
-	if errors.Is(err, fs.ErrNotExist) { // a plain directory
+	if errors.Is(err, fs.ErrNotExist) { // a copy of the tree
 		return r, nil
 	}
 	if _, member := m.Nodes[r.Node]; err == nil && !member && r.Node != m.Self {

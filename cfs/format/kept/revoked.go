@@ -11,20 +11,26 @@ import (
 
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // RevokedFile holds the Revocations, in JSON.
 const RevokedFile = Dir + "/revoked.json"
 
-const revokedFormat = 1
+var revokedRecord = pvefs.Record[Revocations]{Name: RevokedFile, Format: 1, Remedy: "restore it from the history", Upgrade: func(r *Revocations) {
+	if r.Secrets == nil {
+		r.Secrets = map[string][]string{}
+	}
+	if r.Sessions == nil {
+		r.Sessions = map[string]SessionEnd{}
+	}
+}}
 
 // TicketKeyFiles hold the key that signs tickets, and the one before it.
 var TicketKeyFiles = []string{"priv/authkey.key", "authkey.pub", "authkey.pub.old"}
 
 // Revocations are the secrets and sessions that have ended for good, whatever an old copy of the files says.
 type Revocations struct {
-	Format int `json:"format"`
-
 	// Secrets has the Fingerprints of each user's revoked secrets, oldest first. Those of ticket keys are under "".
 	Secrets map[string][]string `json:"secrets,omitempty"`
 
@@ -43,17 +49,11 @@ type SessionEnd struct {
 
 // ParseRevocations reads RevokedFile.
 func ParseRevocations(content string) (*Revocations, error) {
-	r := &Revocations{Secrets: map[string][]string{}, Sessions: map[string]SessionEnd{}}
-	if strings.TrimSpace(content) == "" {
-		return r, nil
+	r, err := revokedRecord.Parse([]byte(content))
+	if err != nil {
+		return nil, err
 	}
-	if err := json.Unmarshal([]byte(content), r); err != nil {
-		return nil, fmt.Errorf("%s: %w", RevokedFile, err)
-	}
-	if r.Format > revokedFormat {
-		return nil, fmt.Errorf("%s was written by a newer release", RevokedFile)
-	}
-	return r, nil
+	return &r, nil
 }
 
 // EditRevocations returns the content of RevokedFile after a change. If that is too large, the users
@@ -63,10 +63,9 @@ func EditRevocations(content string, change func(*Revocations)) (string, error) 
 	if err != nil {
 		return "", err
 	}
-	r.Format = revokedFormat
-	before := r.bytes()
+	before := revokedRecord.Encode(*r)
 	change(r)
-	after := r.bytes()
+	after := revokedRecord.Encode(*r)
 	if bytes.Equal(before, after) {
 		return content, nil
 	}
@@ -75,14 +74,9 @@ func EditRevocations(content string, change func(*Revocations)) (string, error) 
 		if r.Secrets[most] = r.Secrets[most][1+len(r.Secrets[most])/10:]; len(r.Secrets[most]) == 0 {
 			delete(r.Secrets, most)
 		}
-		after = r.bytes()
+		after = revokedRecord.Encode(*r)
 	}
 	return string(after), nil
-}
-
-func (r *Revocations) bytes() []byte {
-	content, _ := json.Marshal(r) // of strings and numbers, which never fails
-	return append(content, '\n')
 }
 
 // IsRevocable reports whether the secrets of a file let somebody log in, and so can be revoked.

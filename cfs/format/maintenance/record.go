@@ -1,23 +1,18 @@
 package maintenance
 
 import (
-	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
 
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
-
-const recordFormat = 1
 
 // RecordPath is where a node's Record is. It relies on the name of no other node, so it needs no edit when one is renamed.
 func RecordPath(node string) string { return "nodes/" + node + "/maintenance.json" }
 
 // A Record is what a node has done for maintenance.cfg, and still owes. Times are Unix times.
 type Record struct {
-	Format int `json:"format"`
-
 	Draining      bool     `json:"draining,omitempty"`
 	HAMaintenance bool     `json:"ha-maintenance,omitempty"` // the drain has switched it on, and so ends it
 	Guests        []Moved  `json:"guests,omitempty"`
@@ -67,28 +62,13 @@ type Progress struct {
 	BootID string `json:"boot-id,omitempty"` // of the boot that was told to end
 }
 
-// ParseRecord reads a record. An empty text is that of a node which has done nothing yet.
-func ParseRecord(node, text string) (r Record, err error) {
-	if text == "" {
-		return r, nil
-	}
-	if err := json.Unmarshal([]byte(text), &r); err != nil {
-		return Record{}, fmt.Errorf("%s is damaged; restore it from .history, or remove it: %w", RecordPath(node), err)
-	}
-	if r.Format > recordFormat {
-		return Record{}, fmt.Errorf("%s has format %d, which needs a newer release", RecordPath(node), r.Format)
-	}
-	return r, nil
+// RecordFile describes the file of a node's Record. A node without one has done nothing yet.
+func RecordFile(node string) pvefs.Record[Record] {
+	return pvefs.Record[Record]{Name: RecordPath(node), Format: 1, Remedy: "restore it from .history, or remove it"}
 }
 
 // ReadRecord reads the record of a node.
-func ReadRecord(v *view.View, node string) (Record, error) {
-	text, err := v.Text(RecordPath(node))
-	if err != nil {
-		return Record{}, err
-	}
-	return ParseRecord(node, text)
-}
+func ReadRecord(v *view.View, node string) (Record, error) { return RecordFile(node).Read(v) }
 
 // IsDraining reports whether a node is being drained or is drained. The maintenance agent reports a
 // record that cannot be read.
@@ -98,11 +78,7 @@ func IsDraining(v *view.View, node string) bool {
 }
 
 // Encode returns the text of the record.
-func (r Record) Encode() []byte {
-	r.Format = recordFormat
-	text, _ := json.Marshal(r) // it has only texts, numbers and booleans
-	return append(text, '\n')
-}
+func (r Record) Encode() []byte { return RecordFile("").Encode(r) }
 
 // Clone returns a copy that shares nothing with r.
 func (r Record) Clone() Record {

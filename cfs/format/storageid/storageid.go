@@ -3,20 +3,24 @@
 package storageid
 
 import (
-	"encoding/json"
-	"fmt"
 	"path/filepath"
+
+	"etcpve/cfs/layout/pvefs"
 )
 
 // File is the record, relative to the tree.
 const File = "priv/datastores"
 
-const format = 1
+// Record reads and edits File.
+var Record = pvefs.Record[Paths]{Name: File, Format: 1, Remedy: "restore it from the history", Indent: "\t", Upgrade: func(p *Paths) {
+	if p.Paths == nil {
+		p.Paths = map[string]Entry{}
+	}
+}}
 
-// A Record has an entry for the path of each datastore, and for each MarkerPath. Several storages may share one.
-type Record struct {
-	Format int              `json:"format"`
-	Paths  map[string]Entry `json:"paths"`
+// Paths has an entry for the path of each datastore, and for each MarkerPath. Several storages may share one.
+type Paths struct {
+	Paths map[string]Entry `json:"paths"`
 }
 
 // An Entry is what the cluster knows of one path. That of a marker has only its identity.
@@ -33,26 +37,3 @@ func HasMarker(storageType string, isShared bool) bool {
 
 // MarkerPath returns the file with the identity of a shared directory.
 func MarkerPath(dir string) string { return filepath.Join(dir, ".shared-storage") }
-
-// Parse reads the content of File, which may be empty.
-func Parse(text []byte) (r Record, err error) {
-	if len(text) > 0 {
-		err = json.Unmarshal(text, &r)
-	}
-	switch {
-	case r.Format > format:
-		return r, fmt.Errorf("%s: format %d is that of a newer release; upgrade this node", File, r.Format)
-	case err != nil:
-		return r, fmt.Errorf("%s is damaged; restore it from the history: %w", File, err)
-	case r.Paths == nil:
-		r.Paths = map[string]Entry{}
-	}
-	r.Format = format
-	return r, nil
-}
-
-// Text returns the content of File.
-func (r Record) Text() ([]byte, error) {
-	text, err := json.MarshalIndent(r, "", "\t")
-	return append(text, '\n'), err
-}

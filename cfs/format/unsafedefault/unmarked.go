@@ -22,7 +22,7 @@ func findUnmarkedDirectories(v *view.View) (places []Place, err error) {
 	if err != nil {
 		return nil, err
 	}
-	record, err := storageid.Parse([]byte(text))
+	record, err := storageid.Record.Parse([]byte(text))
 	if err != nil {
 		return nil, err
 	}

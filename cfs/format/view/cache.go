@@ -14,6 +14,9 @@ type cache struct {
 	entries map[cacheKey]cacheEntry
 }
 
+// shared is the cache of Of. An entry serves any tree whose file has the same text.
+var shared cache
+
 type cacheKey struct {
 	path string
 	form reflect.Type
@@ -26,7 +29,7 @@ type cacheEntry struct {
 
 // Parsed returns the result of parse for the text of a file; a missing file has the
 // text "". The result is cached by path and type and shared between callers: they
-// must not change it, and must use one parser for each pair of path and type.
+// must not change it, and must use one parser for each pair of path and type, whose result depends only on path and text.
 func Parsed[T any](v *View, path string, parse func(text string) T) (T, error) {
 	text, err := v.Text(path)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 )
 
 // AllAnnounce reports whether every online member announces at least a protocol number of package
-// members. It is false if that is not known. A tree that is a plain directory has no older member.
+// members. It is false if that is not known. A copy of the tree has no older member.
 func (v *View) AllAnnounce(protocol int) bool {
 	m, err := v.Members()
 	if err != nil {

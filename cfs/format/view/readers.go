@@ -2,7 +2,6 @@ package view
 
 import (
 	"cmp"
-	"errors"
 	"io/fs"
 	"slices"
 
@@ -137,7 +136,7 @@ func (v *View) Datacenter() (datacenter.Config, error) {
 	return Parsed(v, datacenter.File, datacenter.Parse)
 }
 
-// Inherited returns the objects that keep an unsafe default. In a plain directory, which no
+// Inherited returns the objects that keep an unsafe default. In a copy of the tree, which no
 // pmxcfs records, those are only the lines of inherited.File.
 func (v *View) Inherited() (*inherited.List, error) {
 	isMount, err := v.Exists(".members")
@@ -158,13 +157,4 @@ func (v *View) Members() (members.Members, error) {
 		return members.Members{}, err
 	}
 	return members.Parse(content)
-}
-
-// MembersIfMounted is Members, but a tree that is a plain directory has no members.
-func (v *View) MembersIfMounted() (members.Members, error) {
-	m, err := v.Members()
-	if errors.Is(err, fs.ErrNotExist) {
-		return m, nil
-	}
-	return m, err
 }

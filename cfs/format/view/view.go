@@ -16,7 +16,7 @@ import (
 	"syscall"
 
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A View is a read-only tree. It is safe for concurrent use. Every call reads the
@@ -32,8 +32,8 @@ type View struct {
 // New returns a view of a file system.
 func New(files fs.FS) *View { return &View{files: files, parsed: &cache{}} }
 
-// Dir returns a view of the tree in a directory, such as /etc/pve.
-func Dir(root string) *View { return New(treefile.DirFS(root)) }
+// Of returns a view of the cluster file system. It costs nothing, because all such views of a process share what is parsed.
+func Of(tree pvefs.Tree) *View { return &View{files: tree, parsed: &shared} }
 
 // With returns the same tree with some files replaced, added or, where the content is
 // nil, removed. An empty file is []byte{}.

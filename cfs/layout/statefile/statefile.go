@@ -2,7 +2,7 @@
 //
 // After a crash or a power failure a file has its old or its new content, never a part of either.
 // A JSON file carries the number of its format, so that an older release refuses a file that it
-// would misread. Files of the cluster file system are written by etcpve/cfs/layout/draft instead.
+// would misread. Files of the cluster file system are written by package pvefs instead.
 package statefile
 
 import (

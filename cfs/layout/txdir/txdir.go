@@ -1,11 +1,8 @@
-// Package txdir names the files through which programs use transactions, and opens and commits one
-// through them. It never decides what is in a transaction. etcpve-transactions(7) describes the files.
+// Package txdir names the files through which programs use transactions, for pmxcfs and its clients.
+// etcpve-transactions(7) describes them.
 package txdir
 
-import (
-	"path/filepath"
-	"strings"
-)
+import "strings"
 
 // Directories in the root of the mount. No listing shows them.
 const (
@@ -30,6 +27,10 @@ const (
 	Commit   = ".commit"   // write: commits; then read: the index of the log
 )
 
+// MethodLinks are the virtual files that the transaction of a built-in method has as links, so that
+// code which is written for the tree works in it.
+var MethodLinks = []string{".history", ".members"}
+
 // Requests is the file in Dir from which an agent reads a line "NAME SERIAL" for each plan that is
 // asked for. It writes the plan to the file Answer(SERIAL) of the transaction NAME.
 const Requests = ".requests"
@@ -53,14 +54,3 @@ func IsName(name string) bool {
 	const allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_"
 	return name != "" && len(name) <= MaxName && strings.Trim(name, allowed) == ""
 }
-
-// MountOf returns the tree itself, also for a directory that stands for it in a method's transaction.
-func MountOf(tree string) string {
-	if IsOfMethod(tree) {
-		return filepath.Dir(filepath.Dir(tree))
-	}
-	return tree
-}
-
-// IsOfMethod reports whether a directory that stands for the tree is the transaction of a built-in method.
-func IsOfMethod(tree string) bool { return filepath.Base(filepath.Dir(tree)) == Methods }

@@ -15,6 +15,7 @@ import (
 
 	"etcpve/agents/network/sdn/ipam"
 	"etcpve/cfs/format/sdn"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Server is one PowerDNS server.
@@ -25,7 +26,7 @@ type Server struct {
 }
 
 // New returns the server for a section of sdn/dns.cfg.
-func New(tree string, s sdn.Server) Server {
+func New(tree pvefs.Tree, s sdn.Server) Server {
 	bits, _ := strconv.Atoi(s.Get("reversemaskv6"))
 	return Server{ipam.NewClient(tree, s, "X-API-Key", "", s.Get("key")), cmp.Or(s.Get("ttl"), "14400"), bits}
 }

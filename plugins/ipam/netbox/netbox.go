@@ -12,13 +12,14 @@ import (
 
 	"etcpve/agents/network/sdn/ipam"
 	"etcpve/cfs/format/sdn"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Backend is one NetBox server.
 type Backend struct{ *ipam.Client }
 
 // New returns the backend for a section of sdn/ipams.cfg.
-func New(tree string, s sdn.Server) Backend {
+func New(tree pvefs.Tree, s sdn.Server) Backend {
 	scheme := "token"
 	if strings.HasPrefix(s.Get("token"), "nbt_") { // version 2 tokens
 		scheme = "Bearer"

@@ -13,6 +13,7 @@ import (
 
 	"etcpve/agents/network/sdn/ipam"
 	"etcpve/cfs/format/sdn"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Backend is one section of a phpIPAM server.
@@ -22,7 +23,7 @@ type Backend struct {
 }
 
 // New returns the backend for a section of sdn/ipams.cfg.
-func New(tree string, s sdn.Server) Backend {
+func New(tree pvefs.Tree, s sdn.Server) Backend {
 	return Backend{ipam.NewClient(tree, s, "Token", "", s.Get("token")), json.Number(s.Get("section"))}
 }
 

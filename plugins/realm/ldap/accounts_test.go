@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -20,7 +19,7 @@ func checkAccountsFollowTheController(t *testing.T, r Realm) {
 	ctx, a, who := t.Context(), accounts.Accounts{Tree: r.Tree}, access.NewAuthenticator(r.Tree)
 	definition := fmt.Sprintf("ad: corp\n\tmode ldaps\n\tcapath %s\n\tserver1 %s\n\tdomain %s\n\tbase_dn CN=Users,%s\n", r.Values["capath"], r.Values["server1"], directory.Domain, directory.ControllerBase)
 	secret, err := a.AddToken(ctx, access.Caller{User: "bob@corp", Token: "ci"}, nil)
-	if err := cmp.Or(err, os.WriteFile(filepath.Join(r.Tree, access.RealmFile), []byte(definition), 0o600)); err != nil {
+	if err := cmp.Or(err, os.WriteFile(r.Tree.Path(access.RealmFile), []byte(definition), 0o600)); err != nil {
 		t.Error(err)
 		return
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -17,6 +16,7 @@ import (
 	"etcpve/agents/access"
 	"etcpve/agents/access/accounts"
 	"etcpve/cfs/format/user"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/directory"
 	"etcpve/fixtures/system"
 )
@@ -68,7 +68,7 @@ func employ(c *connection) error {
 // for themselves, with the groups that they are in.
 func TestAnActiveDirectoryLetsItsPeopleIn(t *testing.T) {
 	system.Test(t)
-	dc, tree := directory.ServeController(t), t.TempDir()
+	dc, tree := directory.ServeController(t), pvefs.At(t.TempDir())
 	settings := map[string]string{"server1": dc.Address, "domain": directory.Domain, "bind_dn": directory.Administrator, "password": directory.Passphrase,
 		"verify": "1", "capath": dc.Authority, "sync_attributes": "email=mail", "filter": "(!(isCriticalSystemObject=TRUE))", "group_filter": "(!(isCriticalSystemObject=TRUE))"}
 	realm := func(mode string) Realm {
@@ -91,7 +91,7 @@ func TestAnActiveDirectoryLetsItsPeopleIn(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	text, err := os.ReadFile(filepath.Join(tree, user.File))
+	text, err := os.ReadFile(tree.Path(user.File))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,7 +112,7 @@ func TestAnActiveDirectoryLetsItsPeopleIn(t *testing.T) {
 				fmt.Fprintf(&definition, "\t%s %s\n", key, value)
 			}
 		}
-		if err := os.WriteFile(filepath.Join(tree, access.RealmFile), []byte(definition.String()), 0o600); err != nil {
+		if err := os.WriteFile(tree.Path(access.RealmFile), []byte(definition.String()), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		who, realms := access.NewAuthenticator(tree), access.Realms{"ad": Realm{Tree: tree}}

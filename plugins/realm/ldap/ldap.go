@@ -15,11 +15,12 @@ import (
 
 	"etcpve/agents/access"
 	"etcpve/cfs/format/lazyregexp"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Realm is one that domains.cfg defines.
 type Realm struct {
-	Tree string // has the password by which the server is asked
+	Tree pvefs.Tree // has the password by which the server is asked
 	access.RealmConfig
 	dialer dialFunc // replaces the network in tests
 }
@@ -167,7 +168,7 @@ func (r Realm) password() (string, error) {
 		return password, nil
 	}
 	for _, dir := range []string{"priv/realm", "priv/ldap"} { // the latter is where old clusters have it
-		text, err := os.ReadFile(filepath.Join(r.Tree, dir, r.ID+".pw"))
+		text, err := r.Tree.ReadFile(filepath.Join(dir, r.ID+".pw"))
 		if err == nil {
 			line, _, _ := strings.Cut(string(text), "\n")
 			return strings.TrimSuffix(line, "\r"), nil

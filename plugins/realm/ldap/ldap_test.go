@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"etcpve/agents/access"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/directory"
 	"etcpve/fixtures/loopback"
 	"etcpve/fixtures/system"
@@ -51,11 +52,11 @@ func realm(t *testing.T, s directory.Server, settings ...string) Realm {
 			values["port"] = directory.PortTLS
 		}
 	}
-	r := Realm{Tree: t.TempDir()}
-	if err := os.MkdirAll(filepath.Join(r.Tree, "priv/realm"), 0o700); err != nil {
+	r := Realm{Tree: pvefs.At(t.TempDir())}
+	if err := os.MkdirAll(r.Tree.Path("priv/realm"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(r.Tree, "priv/realm/corp.pw"), []byte(directory.Password+"\r\nmore\n"), 0o600); err != nil {
+	if err := os.WriteFile(r.Tree.Path("priv/realm/corp.pw"), []byte(directory.Password+"\r\nmore\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return r.With(access.RealmConfig{ID: "corp", Type: "ldap", Values: values}).(Realm)

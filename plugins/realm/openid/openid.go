@@ -17,12 +17,13 @@ import (
 	"etcpve/agents/access"
 	"etcpve/agents/kit/proxy"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Realm is one that domains.cfg defines.
 type Realm struct {
 	access.RealmConfig
-	Tree string // the cluster file system
+	Tree pvefs.Tree // the cluster file system
 }
 
 // patience is how long a provider may take to answer.

@@ -9,19 +9,17 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/go-crypt/crypt/algorithm/shacrypt"
 	"github.com/go-crypt/x/yescrypt"
 
 	"etcpve/cfs/format/user"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Realm keeps passwords in a tree.
-type Realm struct{ Tree string }
+type Realm struct{ Tree pvefs.Tree }
 
 var errInvalid = errors.New("invalid credentials")
 
@@ -42,7 +40,7 @@ func (r Realm) Authenticate(_ context.Context, name, password string) error {
 	if len(password) > maxPassword {
 		return errInvalid
 	}
-	text, err := os.ReadFile(filepath.Join(r.Tree, user.ShadowFile))
+	text, err := r.Tree.ReadFile(user.ShadowFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -91,5 +89,5 @@ func (r Realm) SetPassword(ctx context.Context, name, password string) error {
 func (r Realm) Forget(ctx context.Context, name string) error { return r.rewrite(ctx, name, "") }
 
 func (r Realm) rewrite(ctx context.Context, name, hash string) error {
-	return draft.Edit(ctx, filepath.Join(r.Tree, user.ShadowFile), 0o600, func(text string) (string, error) { return user.SetHash(text, name, hash), nil })
+	return r.Tree.Edit(ctx, user.ShadowFile, func(text string) (string, error) { return user.SetHash(text, name, hash), nil })
 }

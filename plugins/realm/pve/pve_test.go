@@ -2,12 +2,12 @@ package pve
 
 import (
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"etcpve/agents/access"
 	"etcpve/cfs/format/user"
+	"etcpve/cfs/layout/pvefs"
 )
 
 var _ access.Realm = Realm{}
@@ -20,12 +20,12 @@ var hashes = map[string]string{
 }
 
 func TestHashesOfTheSystemAreUnderstood(t *testing.T) {
-	r := Realm{Tree: t.TempDir()}
-	if err := os.Mkdir(filepath.Join(r.Tree, "priv"), 0o700); err != nil {
+	r := Realm{Tree: pvefs.At(t.TempDir())}
+	if err := os.Mkdir(r.Tree.Path("priv"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	for hash, password := range hashes {
-		if err := os.WriteFile(filepath.Join(r.Tree, user.ShadowFile), []byte("ann:"+hash+":\n"), 0o600); err != nil {
+		if err := os.WriteFile(r.Tree.Path(user.ShadowFile), []byte("ann:"+hash+":\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if err := r.Authenticate(t.Context(), "ann", password); err != nil {
@@ -37,7 +37,7 @@ func TestHashesOfTheSystemAreUnderstood(t *testing.T) {
 			}
 		}
 	}
-	if err := os.WriteFile(filepath.Join(r.Tree, user.ShadowFile), []byte("ann:*:\n"), 0o600); err != nil {
+	if err := os.WriteFile(r.Tree.Path(user.ShadowFile), []byte("ann:*:\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if err := r.Authenticate(t.Context(), "ann", "*"); err == nil || !strings.Contains(err.Error(), "'ann'") {
@@ -46,8 +46,8 @@ func TestHashesOfTheSystemAreUnderstood(t *testing.T) {
 }
 
 func TestPasswordsComeAndGo(t *testing.T) {
-	r := Realm{Tree: t.TempDir()}
-	if err := os.Mkdir(filepath.Join(r.Tree, "priv"), 0o700); err != nil {
+	r := Realm{Tree: pvefs.At(t.TempDir())}
+	if err := os.Mkdir(r.Tree.Path("priv"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	if err := r.Authenticate(t.Context(), "ann", "x"); err != errInvalid {
@@ -74,14 +74,14 @@ func TestPasswordsComeAndGo(t *testing.T) {
 
 // TestLongPasswordsAreNotHashed: these would keep a processor busy for minutes.
 func TestLongPasswordsAreNotHashed(t *testing.T) {
-	r := Realm{Tree: t.TempDir()}
+	r := Realm{Tree: pvefs.At(t.TempDir())}
 	if err := r.SetPassword(t.Context(), "ann", strings.Repeat("x", maxPassword+1)); err == nil {
 		t.Error("it was set")
 	}
-	if err := os.Mkdir(filepath.Join(r.Tree, "priv"), 0o700); err != nil {
+	if err := os.Mkdir(r.Tree.Path("priv"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(r.Tree, user.ShadowFile), []byte("ann:*:\n"), 0o600); err != nil {
+	if err := os.WriteFile(r.Tree.Path(user.ShadowFile), []byte("ann:*:\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if err := r.Authenticate(t.Context(), "ann", strings.Repeat("x", maxPassword+1)); err != errInvalid {

@@ -11,6 +11,7 @@ import (
 	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/datastore/local"
 	"etcpve/agents/storage/mounts"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/plugins/storage/depot"
 	"etcpve/plugins/storage/dir"
 )
@@ -24,7 +25,7 @@ var _ interface {
 } = Plugin{}
 
 // New returns the type. Keys are below the tree.
-func New(tree string) Plugin {
+func New(tree pvefs.Tree) Plugin {
 	return Plugin{depot.Depot{Tree: tree, Open: func(c *storage.Config, user string) (datastore.Store, error) {
 		if _, err := checkIdentity(tree, c); err != nil {
 			return nil, err

@@ -12,13 +12,14 @@ import (
 	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/datastore/blob"
 	"etcpve/agents/storage/prune"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/guestlist"
 )
 
 // node returns the catalog of a node whose only storage is an encrypted datastore.
 func node(t testing.TB) storage.Catalog {
 	t.Helper()
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	key, err := blob.GenerateKey()
 	if err != nil {
 		t.Fatal(err)
@@ -27,7 +28,7 @@ func node(t testing.TB) storage.Catalog {
 		"storage.cfg":              "datastore: backups\n\tpath " + filepath.Join(t.TempDir(), "new") + "\n\tencryption-key 1\n",
 		"priv/storage/backups.enc": string(key),
 	} {
-		path = filepath.Join(tree, path)
+		path = tree.Path(path)
 		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -98,7 +99,7 @@ func TestBackupsAreVolumes(t *testing.T) {
 // TestALostKey ends backups: they were readable for anybody.
 func TestALostKey(t *testing.T) {
 	c := node(t)
-	if err := os.Remove(filepath.Join(c.Tree, "priv/storage/backups.enc")); err != nil {
+	if err := os.Remove(c.Tree.Path("priv/storage/backups.enc")); err != nil {
 		t.Fatal(err)
 	}
 	if _, _, err := c.Depot(t.Context(), "backups", "root@pam"); err == nil || !strings.Contains(err.Error(), "encryption-key") {
@@ -112,7 +113,7 @@ func TestAStorageWithoutItsKeyIsNotActive(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	key := filepath.Join(c.Tree, "priv/storage/backups.enc")
+	key := c.Tree.Path("priv/storage/backups.enc")
 	if err := os.Rename(key, key+".away"); err != nil {
 		t.Fatal(err)
 	}

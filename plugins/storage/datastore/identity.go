@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/datastore/local"
 	"etcpve/cfs/format/storageid"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/plugins/storage/dir"
 )
 
@@ -21,7 +22,7 @@ var errMissing = errors.New("the datastore is missing")
 
 // checkIdentity fails with errMissing unless the directory holds a datastore that the storage may
 // use. It reports whether that one has an identity, and this node has recorded it and where it is.
-func checkIdentity(tree string, c *storage.Config) (isRecorded bool, err error) {
+func checkIdentity(tree pvefs.Tree, c *storage.Config) (isRecorded bool, err error) {
 	e, err := storage.RecordedIdentity(tree, pathOf(c))
 	if err != nil {
 		return false, err

@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/datastore/local"
 	"etcpve/cfs/format/storageid"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/memory"
 )
 
@@ -24,8 +25,8 @@ type bay struct {
 }
 
 func newBay(t *testing.T) bay {
-	b := bay{T: t, Plugin: New(t.TempDir())}
-	b.must(os.WriteFile(filepath.Join(b.Tree, storage.File), []byte("datastore: usb\n\tpath "+t.TempDir()+"/disk/backups\n"), 0o600))
+	b := bay{T: t, Plugin: New(pvefs.At(t.TempDir()))}
+	b.must(os.WriteFile(b.Tree.Path(storage.File), []byte("datastore: usb\n\tpath "+t.TempDir()+"/disk/backups\n"), 0o600))
 	saved, err := savedDatastores(b.Tree)
 	b.must(err)
 	b.config = saved[0]
@@ -83,13 +84,13 @@ func TestADatastoreIsCreatedOnlyOnce(t *testing.T) {
 	b.expect("the first disk again", "")
 
 	b.plug(t.TempDir())
-	b.must(os.Remove(filepath.Join(b.Tree, storage.File)))
+	b.must(os.Remove(b.Tree.Path(storage.File)))
 	b.expect("a storage that is being added again", "")
 }
 
 func TestDatastoresOfEarlierReleasesAreAccepted(t *testing.T) {
 	b := newBay(t)
-	b.must(os.WriteFile(b.Tree+"/.version", fmt.Appendf(nil, `{"starttime": %d}`, time.Now().Unix()+1), 0o600))
+	b.must(os.WriteFile(b.Tree.Path(".version"), fmt.Appendf(nil, `{"starttime": %d}`, time.Now().Unix()+1), 0o600))
 	b.plug(t.TempDir())
 	b.expect("no disk at the upgrade", "holds none")
 	for range 2 {
@@ -138,11 +139,11 @@ func rootFileSystemDir(t *testing.T) string {
 }
 
 func TestTheRecordOfFormat1IsRead(t *testing.T) {
-	r, err := storageid.Parse([]byte(`{"format":1,"paths":{"/a":{"identities":["X"],"hosts":["n1"],"mounted-on":["n1"]}}}`))
+	r, err := storageid.Record.Parse([]byte(`{"format":1,"paths":{"/a":{"identities":["X"],"hosts":["n1"],"mounted-on":["n1"]}}}`))
 	if e := r.Paths["/a"]; err != nil || len(e.Identities) != 1 || len(e.Hosts) != 1 || len(e.MountedOn) != 1 {
 		t.Errorf("got %+v and %v, want all three lists", r, err)
 	}
-	if _, err := storageid.Parse([]byte(`{"format":2,"paths":[]}`)); err == nil || !strings.Contains(err.Error(), "newer release") {
+	if _, err := storageid.Record.Parse([]byte(`{"format":2,"paths":[]}`)); err == nil || !strings.Contains(err.Error(), "newer release") {
 		t.Errorf("format 2: got %v, want a refusal", err)
 	}
 }

@@ -9,8 +9,7 @@ import (
 
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/storageid"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func pathOf(c *storage.Config) string { return filepath.Clean(c.Path()) }
@@ -36,13 +35,13 @@ func appendOnce(list []string, item string) []string {
 }
 
 // savedDatastores returns the storages of this type in storage.cfg.
-func savedDatastores(tree string) ([]*storage.Config, error) {
+func savedDatastores(tree pvefs.Tree) ([]*storage.Config, error) {
 	all, _, err := storage.ReadConfigs(tree)
 	return slices.DeleteFunc(all, func(c *storage.Config) bool { return c.Type != "datastore" }), err
 }
 
 // forgetUnlessSaved removes the entry of a path that no datastore in storage.cfg has.
-func forgetUnlessSaved(ctx context.Context, tree string, c *storage.Config) error {
+func forgetUnlessSaved(ctx context.Context, tree pvefs.Tree, c *storage.Config) error {
 	saved, err := savedDatastores(tree)
 	if err != nil || slices.ContainsFunc(saved, func(other *storage.Config) bool { return pathOf(other) == pathOf(c) }) {
 		return err
@@ -52,22 +51,22 @@ func forgetUnlessSaved(ctx context.Context, tree string, c *storage.Config) erro
 }
 
 // isSavedSinceStart reports whether storage.cfg has changed since this node's pmxcfs started.
-func isSavedSinceStart(tree string) (bool, error) {
-	info, err := treefile.Stat(filepath.Join(tree, storage.File))
+func isSavedSinceStart(tree pvefs.Tree) (bool, error) {
+	info, err := tree.Stat(storage.File)
 	if err != nil {
-		return false, draft.IgnoreMissing(err)
+		return false, pvefs.IgnoreMissing(err)
 	}
 	var version struct{ StartTime int64 }
-	text, err := treefile.ReadFile(filepath.Join(tree, ".version"))
+	text, err := tree.ReadFile(".version")
 	if err == nil {
 		err = json.Unmarshal(text, &version)
 	}
-	return info.ModTime().Unix() >= version.StartTime, draft.IgnoreMissing(err)
+	return info.ModTime().Unix() >= version.StartTime, pvefs.IgnoreMissing(err)
 }
 
 // ExpectExisting records that the datastores which matter are not new, if storage.cfg is as the node found it at its start.
 // Earlier releases kept no record, and a share may be missing at the upgrade.
-func ExpectExisting(ctx context.Context, tree string, matters func(*storage.Config) bool) error {
+func ExpectExisting(ctx context.Context, tree pvefs.Tree, matters func(*storage.Config) bool) error {
 	saved, err := savedDatastores(tree)
 	if saved = slices.DeleteFunc(saved, func(c *storage.Config) bool { return !matters(c) }); err != nil || len(saved) == 0 {
 		return err

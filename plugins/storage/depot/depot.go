@@ -16,11 +16,12 @@ import (
 	"etcpve/agents/storage/series"
 	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/format/user"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Depot is a type of storage without what is about reaching the datastore.
 type Depot struct {
-	Tree string // the cluster file system, which has the keys
+	Tree pvefs.Tree // the cluster file system, which has the keys
 	Open func(c *storage.Config, user string) (datastore.Store, error)
 }
 

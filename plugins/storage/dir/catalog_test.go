@@ -9,6 +9,7 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/guestlist"
 	"etcpve/plugins/storage/dir"
 )
@@ -24,8 +25,8 @@ func newCatalog(t *testing.T) (storage.Catalog, string) {
 	if err := os.WriteFile(filepath.Join(root, storage.File), []byte(text), 0o640); err != nil {
 		t.Fatal(err)
 	}
-	guestlist.WriteSingleNode(t, root)
-	return storage.Catalog{Tree: root, Node: "n1", Run: host.System{}, Locks: filepath.Join(root, "locks"),
+	guestlist.WriteSingleNode(t, pvefs.At(root))
+	return storage.Catalog{Tree: pvefs.At(root), Node: "n1", Run: host.System{}, Locks: filepath.Join(root, "locks"),
 		Plugins: map[string]storage.Plugin{"dir": dir.Plugin{Run: host.System{}}}}, root
 }
 

@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/storagetest"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/guestlist"
 	"etcpve/fixtures/loopback"
 	"etcpve/fixtures/system"
@@ -82,9 +83,9 @@ func TestConforms(t *testing.T) {
 func TestQEMUReadsAndWritesTheLUN(t *testing.T) {
 	system.Test(t)
 	portal := newTarget(t)
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	text := "iscsidirect: san\n\tportal " + portal + "\n\ttarget " + iqn + "\n\tcontent images\n"
-	if err := os.WriteFile(filepath.Join(tree, storage.File), []byte(text), 0o640); err != nil {
+	if err := os.WriteFile(tree.Path(storage.File), []byte(text), 0o640); err != nil {
 		t.Fatal(err)
 	}
 	guestlist.WriteSingleNode(t, tree)

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -14,6 +13,7 @@ import (
 	"etcpve/agents/kit/host/hosttest"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/storagetest"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/guestlist"
 	"etcpve/plugins/storage/lvm"
 )
@@ -251,8 +251,8 @@ func (c copier) Run(ctx context.Context, command host.Command) ([]byte, error) {
 }
 
 func TestBasesAndSnapshotsAreActivatedToBeCopied(t *testing.T) {
-	m, tree := newMachine("vg"), t.TempDir()
-	if err := os.WriteFile(filepath.Join(tree, storage.File), []byte("lvmthin: lvs\n\tvgname vg\n\tthinpool pool\n"), 0o640); err != nil {
+	m, tree := newMachine("vg"), pvefs.At(t.TempDir())
+	if err := os.WriteFile(tree.Path(storage.File), []byte("lvmthin: lvs\n\tvgname vg\n\tthinpool pool\n"), 0o640); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"base-100-disk-0", "base-100-disk-1", "vm-101-disk-0", "snap_vm-101-disk-0_one", "vm-102-disk-0"} {

@@ -13,13 +13,14 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/lazyregexp"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/plugins/storage/dir"
 )
 
 const cephKind = "ceph"
 
 // CephFS mounts the file system of a Ceph cluster, by the kernel or by FUSE.
-func CephFS(run storage.Runner, tree string) Plugin {
+func CephFS(run storage.Runner, tree pvefs.Tree) Plugin {
 	return Plugin{Plugin: dir.Plugin{Run: run}, kind: cephKind, tree: tree, mount: Plugin.cephKernelMount}
 }
 

@@ -19,15 +19,15 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
 	"etcpve/cfs/layout/mounttable"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/plugins/storage/dir"
 )
 
 // Plugin is one of the types.
 type Plugin struct {
 	dir.Plugin
-	kind  string // for mount -t
-	tree  string // with the secrets of storages below it
+	kind  string     // for mount -t
+	tree  pvefs.Tree // with the secrets of storages below it
 	mount func(p Plugin, c *storage.Config) (source string, options []string)
 	probe func(ctx context.Context, p Plugin, c *storage.Config) error // fails if the server does not answer; nil for none
 
@@ -204,7 +204,7 @@ func serverAddresses(c *storage.Config, ports ...string) (addresses []string) {
 }
 
 // CIFS mounts shares of Windows and Samba servers.
-func CIFS(run storage.Runner, tree string) Plugin {
+func CIFS(run storage.Runner, tree pvefs.Tree) Plugin {
 	return Plugin{
 		Plugin: dir.Plugin{Run: run}, kind: "cifs", tree: tree,
 		mount: func(p Plugin, c *storage.Config) (string, []string) {
@@ -252,9 +252,9 @@ func usesKerberos(c *storage.Config) bool { return strings.HasPrefix(mountOption
 
 // secret returns the path of a file below priv, if it is there.
 func (p Plugin) secret(name string) (string, bool) {
-	path := filepath.Join(p.tree, "priv", name)
-	_, err := treefile.Stat(path)
-	return path, !errors.Is(err, fs.ErrNotExist)
+	path := filepath.Join("priv", name)
+	_, err := p.tree.Stat(path)
+	return p.tree.Path(path), !errors.Is(err, fs.ErrNotExist)
 }
 
 // glusterPort is where glusterd hands out the description of a volume.

@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/host/hosttest"
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // newStorage is a storage below a directory of the test; mounted says whether
@@ -34,14 +35,14 @@ func newStorage(t *testing.T, p Plugin, mounted bool, values map[string]string) 
 }
 
 func TestMountCommands(t *testing.T) {
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	for _, dir := range []string{"priv/storage", "priv/ceph"} {
-		if err := os.MkdirAll(filepath.Join(tree, dir), 0o700); err != nil {
+		if err := os.MkdirAll(tree.Path(dir), 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for _, file := range []string{"priv/storage/nas.pw", "priv/ceph/nas.secret"} {
-		if err := os.WriteFile(filepath.Join(tree, file), nil, 0o600); err != nil {
+		if err := os.WriteFile(tree.Path(file), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -55,9 +56,9 @@ func TestMountCommands(t *testing.T) {
 			"$ mount -t nfs 127.0.0.1:/x PATH -o vers=3,soft,port=PORT\n"},
 		{"nfs 4 by IPv6", NFS, map[string]string{"server": "::1", "export": "/x", "options": "port=" + listen(t, "::1")},
 			"$ mount -t nfs '[::1]:/x' PATH -o port=PORT\n"},
-		{"cifs guest", func(r storage.Runner) Plugin { return CIFS(r, t.TempDir()) }, map[string]string{"server": "w", "share": "s$", "subdir": "/a"},
+		{"cifs guest", func(r storage.Runner) Plugin { return CIFS(r, pvefs.At(t.TempDir())) }, map[string]string{"server": "w", "share": "s$", "subdir": "/a"},
 			"$ smbclient '//w/s$' -d 0 -U Guest -N -c 'echo 1 0'\n$ mount -t cifs '//w/s$/a' PATH -o soft,guest,username=guest\n"},
-		{"cifs with Kerberos", func(r storage.Runner) Plugin { return CIFS(r, t.TempDir()) },
+		{"cifs with Kerberos", func(r storage.Runner) Plugin { return CIFS(r, pvefs.At(t.TempDir())) },
 			map[string]string{"server": "127.0.0.1", "share": "s", "options": "sec=krb5i,port=" + listen(t, "127.0.0.1")},
 			"$ mount -t cifs //127.0.0.1/s PATH -o soft,sec=krb5i,port=PORT\n"},
 		{"cifs user", func(r storage.Runner) Plugin { return CIFS(r, tree) },
@@ -76,7 +77,7 @@ func TestMountCommands(t *testing.T) {
 				t.Skip("this machine has no such address")
 			}
 			c.values["path"], c.values["content"] = path, "iso"
-			script := hosttest.New(t, strings.NewReplacer("PATH", path, "TREE", tree, "PORT", port).Replace(c.want))
+			script := hosttest.New(t, strings.NewReplacer("PATH", path, "TREE", tree.Dir(), "PORT", port).Replace(c.want))
 			p, s := newStorage(t, c.plugin(script), false, c.values)
 			err := p.Activate(t.Context(), s)
 			if s.Bool("fuse") { // the script mounts nothing and succeeds
@@ -185,7 +186,7 @@ $ stat --cached=never -c %Y PATH
 	const repair = "$ umount --lazy --no-canonicalize PATH\n$ mount -t ceph :/ PATH -o name=admin,recover_session=clean\n"
 	path := t.TempDir()
 	script := hosttest.New(t, strings.ReplaceAll(strings.Repeat(evicted, 3)+repair, "PATH", path))
-	p, c := newStorage(t, CephFS(script, t.TempDir()), true, map[string]string{"path": path})
+	p, c := newStorage(t, CephFS(script, pvefs.At(t.TempDir())), true, map[string]string{"path": path})
 	if _, err := p.Status(t.Context(), c); !errors.Is(err, storage.ErrOffline) {
 		t.Errorf("status: got %v, want an offline storage", err)
 	}

@@ -22,7 +22,7 @@ import (
 	"etcpve/agents/storage/datastore/remote"
 	"etcpve/agents/storage/prune"
 	"etcpve/cfs/format/user"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/plugins/storage/depot"
 )
 
@@ -30,7 +30,7 @@ import (
 type Plugin struct{ depot.Depot }
 
 // New returns the type. Passwords and keys are below the tree.
-func New(tree string) Plugin {
+func New(tree pvefs.Tree) Plugin {
 	return Plugin{depot.Depot{Tree: tree, Open: func(c *storage.Config, _ string) (datastore.Store, error) { return open(tree, c) }}}
 }
 
@@ -42,8 +42,8 @@ var _ interface {
 
 // open returns the datastore of a storage. Its server knows by the login whose backups new
 // ones are.
-func open(tree string, c *storage.Config) (*remote.Store, error) {
-	password, err := treefile.ReadFile(filepath.Join(tree, "priv/storage", c.ID+".pw"))
+func open(tree pvefs.Tree, c *storage.Config) (*remote.Store, error) {
+	password, err := tree.ReadFile(filepath.Join("priv/storage", c.ID+".pw"))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("storage '%s': password: %w", c.ID, err)
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"net"
 	"os"
-	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
@@ -14,6 +13,7 @@ import (
 	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/datastore/blob"
 	"etcpve/agents/storage/datastore/serve/servetest"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/loopback"
 	"etcpve/plugins/storage/pbs"
 )
@@ -21,13 +21,13 @@ import (
 // newStorage is one on a server of the test, with a key, and a password in its place.
 func newStorage(t *testing.T) (pbs.Plugin, *storage.Config, *servetest.Server) {
 	t.Helper()
-	s, tree := servetest.New(t), t.TempDir()
+	s, tree := servetest.New(t), pvefs.At(t.TempDir())
 	key, err := blob.GenerateKey()
 	if err == nil {
-		err = os.MkdirAll(filepath.Join(tree, "priv/storage"), 0o700)
+		err = os.MkdirAll(tree.Path("priv/storage"), 0o700)
 	}
 	for name, text := range map[string]string{"bak.pw": s.At.Password + "\n", "bak.enc": string(key)} {
-		err = errors.Join(err, os.WriteFile(filepath.Join(tree, "priv/storage", name), []byte(text), 0o600))
+		err = errors.Join(err, os.WriteFile(tree.Path("priv/storage", name), []byte(text), 0o600))
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -142,7 +142,7 @@ func TestDatastoresAreFound(t *testing.T) {
 }
 
 func TestNames(t *testing.T) {
-	p := pbs.New("")
+	p := pbs.New(pvefs.Tree{})
 	for _, name := range []string{"", "backup/vm/100", "backup/vm/x/2026-11-20T03:00:00Z", "vm/100/2026-11-20T03:00:00Z", "backup/vm/../2026-11-20T03:00:00Z", "backup/vm/0100/2026-11-20T03:00:00Z"} {
 		if v, err := p.Parse(name); err == nil {
 			t.Errorf("%q is taken for %+v", name, v)
@@ -164,7 +164,7 @@ func TestSilentServerIsOffline(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, c := pbs.New(""), &storage.Config{ID: "bak", Values: map[string]string{"server": server}}
+	p, c := pbs.New(pvefs.Tree{}), &storage.Config{ID: "bak", Values: map[string]string{"server": server}}
 	if err := p.Activate(t.Context(), c); err != nil {
 		t.Error(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/wait"
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/plugins/storage/rbd"
 )
 
@@ -37,7 +38,7 @@ func (s slowCeph) Run(ctx context.Context, c host.Command) ([]byte, error) {
 func TestOnlyAFullPoolEndsASlowCreation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for flags, want := range map[string]string{"hashpspool,nearfull": "<nil>", "hashpspool,full": "pool 'tank' is full"} {
-			_, err := rbd.New(slowCeph{flags: flags}, t.TempDir()).Alloc(t.Context(), config(), storage.Request{VMID: 100, Bytes: 1})
+			_, err := rbd.New(slowCeph{flags: flags}, pvefs.At(t.TempDir())).Alloc(t.Context(), config(), storage.Request{VMID: 100, Bytes: 1})
 			if !strings.Contains(fmt.Sprint(err), want) {
 				t.Errorf("%s: got %v, want %s", flags, err, want)
 			}
@@ -48,7 +49,7 @@ func TestOnlyAFullPoolEndsASlowCreation(t *testing.T) {
 func TestFreeOutwaitsOnlyADeadWatcher(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for watch, isFreed := range map[time.Duration]bool{30 * time.Second: true, time.Hour: false} {
-			p := rbd.New(slowCeph{watchedUntil: time.Now().Add(watch)}, t.TempDir())
+			p := rbd.New(slowCeph{watchedUntil: time.Now().Add(watch)}, pvefs.At(t.TempDir()))
 			if err := p.Free(t.Context(), config(), storage.Volume{File: "vm-100-disk-0"}); (err == nil) != isFreed {
 				t.Errorf("watched for %s: got %v, want it freed: %t", watch, err, isFreed)
 			}

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/golden"
 	"etcpve/fixtures/guestlist"
 	"etcpve/plugins/storage/rbd"
@@ -49,7 +50,7 @@ type cluster struct {
 
 func (c *cluster) define(krbd string) error {
 	text := c.setup.Storage.section(krbd) + c.setup.PoolStorage.section("0")
-	return os.WriteFile(filepath.Join(c.Tree, storage.File), []byte(text), 0o640)
+	return os.WriteFile(c.Tree.Path(storage.File), []byte(text), 0o640)
 }
 
 // run carries out one command.
@@ -161,7 +162,7 @@ func newCluster(t *testing.T, dir string) *cluster {
 		t.Skipf("golden data not on this machine: %v", err)
 	}
 	m := &machine{}
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	guestlist.WriteSingleNode(t, tree)
 	c := &cluster{machine: m, guests: map[string]map[string]string{}, template: map[string]bool{}, Catalog: storage.Catalog{
 		Tree: tree, Node: "n1", Run: m, Plugins: map[string]storage.Plugin{"rbd": rbd.New(m, tree)}}}

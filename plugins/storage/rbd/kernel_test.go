@@ -9,10 +9,11 @@ import (
 
 	"etcpve/agents/kit/host/hosttest"
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestWhoNeedsADeviceGetsOneWithoutKRBD(t *testing.T) {
-	p := New(hosttest.New(t, "$ rbd -n client.admin showmapped --format json\n> []\n$ rbd -n client.admin map rbd/vm-100-disk-0\n"), t.TempDir())
+	p := New(hosttest.New(t, "$ rbd -n client.admin showmapped --format json\n> []\n$ rbd -n client.admin map rbd/vm-100-disk-0\n"), pvefs.At(t.TempDir()))
 	c, v := &storage.Config{ID: "one", Type: "rbd", Devices: true}, storage.Volume{File: "vm-100-disk-0"}
 	path, err := p.Path(c, v, "")
 	if err = errors.Join(err, p.ActivateVolume(t.Context(), c, v, "")); err != nil || path != "/dev/rbd/rbd/vm-100-disk-0" {
@@ -21,7 +22,7 @@ func TestWhoNeedsADeviceGetsOneWithoutKRBD(t *testing.T) {
 }
 
 func TestTheKernelGetsABounceBufferForWindows(t *testing.T) {
-	p := New(hosttest.New(t, "$ rbd -n client.admin showmapped --format json\n> []\n$ rbd -n client.admin map rbd/vm-100-disk-0 --options rxbounce\n"), t.TempDir())
+	p := New(hosttest.New(t, "$ rbd -n client.admin showmapped --format json\n> []\n$ rbd -n client.admin map rbd/vm-100-disk-0 --options rxbounce\n"), pvefs.At(t.TempDir()))
 	ctx := storage.WithHints(t.Context(), storage.Hints{Windows: true})
 	if err := p.ActivateVolume(ctx, &storage.Config{ID: "one", Type: "rbd", Devices: true}, storage.Volume{File: "vm-100-disk-0"}, ""); err != nil {
 		t.Error(err)
@@ -39,7 +40,7 @@ $ ceph -n client.admin fsid --format json
 		os.WriteFile(filepath.Join(dir, storage.File), []byte("rbd: one\n\tkrbd 1\n\nrbd: two\n\tmonhost 10.0.0.2\n\tkrbd 1\n"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	p := Plugin{hosttest.New(t, asked+asked), dir, dir}
+	p := Plugin{hosttest.New(t, asked+asked), pvefs.At(dir), dir}
 	c, v := &storage.Config{ID: "one", Type: "rbd", Devices: true}, storage.Volume{File: "vm-100-disk-0"}
 	if err := p.ActivateVolume(t.Context(), c, v, ""); err == nil || !strings.Contains(err.Error(), "another Ceph cluster") {
 		t.Errorf("activated: %v", err)

@@ -12,26 +12,27 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/plugins/storage/block"
 )
 
 // Plugin is the type.
 type Plugin struct {
 	run    storage.Runner
-	tree   string // the cluster file system, with the keys
-	kernel string // the directory in which it describes its devices
+	tree   pvefs.Tree // the cluster file system, with the keys
+	kernel string     // the directory in which it describes its devices
 }
 
 // New returns the type. Keys are below the tree.
-func New(run storage.Runner, tree string) Plugin { return Plugin{run, tree, "/sys/bus/rbd/devices"} }
+func New(run storage.Runner, tree pvefs.Tree) Plugin {
+	return Plugin{run, tree, "/sys/bus/rbd/devices"}
+}
 
 var _ interface {
 	storage.Plugin
@@ -94,11 +95,10 @@ func (p Plugin) access(c *storage.Config) access {
 		a.user = "admin"
 	}
 	exists := func(name string) string {
-		path := filepath.Join(p.tree, name)
-		if _, err := treefile.Stat(path); err != nil {
+		if _, err := p.tree.Stat(name); err != nil {
 			return ""
 		}
-		return path
+		return p.tree.Path(name)
 	}
 	a.keyring = exists("priv/ceph/" + c.ID + ".keyring")
 	if a.conf = exists("priv/ceph/" + c.ID + ".conf"); a.conf == "" && a.monitors == "" {
@@ -209,7 +209,7 @@ func (p Plugin) Blockdev(c *storage.Config, v storage.Volume, snapshot string) (
 func (p Plugin) Activate(ctx context.Context, c *storage.Config) error {
 	if a := p.access(c); a.monitors != "" && a.keyring != "" && a.conf == "" {
 		text := fmt.Sprintf("[global]\n\tmon_host = %s\n\tkeyring = %s\n", strings.Join(a.monitorList(), ","), a.keyring)
-		if err := os.WriteFile(filepath.Join(p.tree, "priv/ceph", c.ID+".conf"), []byte(text), 0o600); err != nil {
+		if err := os.WriteFile(p.tree.Path("priv/ceph", c.ID+".conf"), []byte(text), 0o600); err != nil {
 			return fmt.Errorf("configuration of the Ceph cluster: %w", err)
 		}
 	}

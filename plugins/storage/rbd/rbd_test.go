@@ -2,7 +2,6 @@ package rbd_test
 
 import (
 	"os"
-	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
@@ -10,6 +9,7 @@ import (
 	"etcpve/agents/kit/host/hosttest"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/storagetest"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/plugins/storage/rbd"
 )
 
@@ -27,7 +27,7 @@ func TestConforms(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := &machine{pools: []string{"tank"}}
-			storagetest.Run(t, storagetest.Subject{Plugin: rbd.New(m, t.TempDir()), Config: c, Format: "raw", Limit: true,
+			storagetest.Run(t, storagetest.Subject{Plugin: rbd.New(m, pvefs.At(t.TempDir())), Config: c, Format: "raw", Limit: true,
 				Write: m.write, Read: m.read, How: "simulated commands, " + name})
 		})
 	}
@@ -37,7 +37,7 @@ func TestABrokenImageDoesNotBlockItsPool(t *testing.T) {
 	m := &machine{pools: []string{"tank"}, images: []*img{
 		{name: "tank/vm-998-disk-0", broken: "(5) Input/output error"}, {name: "tank/vm-999-disk-0", broken: "(2) No such file or directory"}, {name: "tank/vm-100-disk-0", size: 1},
 	}}
-	p := rbd.New(m, t.TempDir())
+	p := rbd.New(m, pvefs.At(t.TempDir()))
 	if infos, err := p.List(t.Context(), config(), storage.Query{Content: storage.Images}); err != nil || len(infos) != 3 {
 		t.Errorf("List: got %v, %v; want all three images", infos, err)
 	}
@@ -54,7 +54,7 @@ func TestABrokenImageDoesNotBlockItsPool(t *testing.T) {
 
 func TestAllocAndFreeOpenNoOtherImage(t *testing.T) {
 	m := &machine{pools: []string{"tank"}}
-	p := rbd.New(m, t.TempDir())
+	p := rbd.New(m, pvefs.At(t.TempDir()))
 	name, err := p.Alloc(t.Context(), config(), storage.Request{VMID: 100, Bytes: 1 << 20})
 	if err != nil {
 		t.Fatal(err)
@@ -66,13 +66,13 @@ func TestAllocAndFreeOpenNoOtherImage(t *testing.T) {
 }
 
 // external is a tree with the key of an external cluster.
-func external(t *testing.T) (tree string, c *storage.Config) {
+func external(t *testing.T) (tree pvefs.Tree, c *storage.Config) {
 	t.Helper()
-	tree = t.TempDir()
-	if err := os.MkdirAll(filepath.Join(tree, "priv/ceph"), 0o700); err != nil {
+	tree = pvefs.At(t.TempDir())
+	if err := os.MkdirAll(tree.Path("priv/ceph"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(tree, "priv/ceph/ceph.keyring"), []byte("[client.pve]\n\tkey = x\n"), 0o600); err != nil {
+	if err := os.WriteFile(tree.Path("priv/ceph/ceph.keyring"), []byte("[client.pve]\n\tkey = x\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return tree, config("monhost", "10.0.0.1 [fd00::1]:3300", "username", "pve", "namespace", "ns")
@@ -80,7 +80,7 @@ func external(t *testing.T) (tree string, c *storage.Config) {
 
 func TestExternalClusterCommands(t *testing.T) {
 	tree, c := external(t)
-	conf, key := tree+"/priv/ceph/ceph.conf", tree+"/priv/ceph/ceph.keyring"
+	conf, key := tree.Path("priv/ceph/ceph.conf"), tree.Path("priv/ceph/ceph.keyring")
 	to := " -c " + conf + " -m '10.0.0.1,[fd00::1]:3300' -n client.pve --keyring " + key + " "
 	script := hosttest.New(t, strings.ReplaceAll(`
 $ rbd TO ls tank/ns --format json
@@ -120,7 +120,7 @@ $ rbd TO snap protect tank/ns/base-100-disk-0@__base__
 
 func TestLinkedCloneBecomesABase(t *testing.T) {
 	m := &machine{pools: []string{"tank"}}
-	p, c := rbd.New(m, t.TempDir()), config()
+	p, c := rbd.New(m, pvefs.At(t.TempDir())), config()
 	must := func(name string, err error) storage.Volume {
 		t.Helper()
 		if err != nil {
@@ -150,7 +150,7 @@ func TestLinkedCloneBecomesABase(t *testing.T) {
 
 func TestHowQEMUOpensAnImage(t *testing.T) {
 	tree, c := external(t)
-	key := tree + "/priv/ceph/ceph.keyring"
+	key := tree.Path("priv/ceph/ceph.keyring")
 	p := rbd.New(hosttest.New(t, ""), tree)
 	v, err := p.Parse("base-9-disk-0/vm-100-disk-0")
 	if err != nil {

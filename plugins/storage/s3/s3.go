@@ -21,7 +21,7 @@ import (
 	"etcpve/agents/storage/datastore/s3"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/user"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/plugins/storage/depot"
 )
 
@@ -34,7 +34,7 @@ var _ interface {
 } = Plugin{}
 
 // New returns the type. Secret keys and encryption keys are below the tree.
-func New(tree string) Plugin {
+func New(tree pvefs.Tree) Plugin {
 	return Plugin{depot.Depot{Tree: tree, Open: func(c *storage.Config, user string) (datastore.Store, error) {
 		o, err := options(tree, c, user)
 		if err != nil {
@@ -47,13 +47,13 @@ func New(tree string) Plugin {
 func datastoreName(c *storage.Config) string { return cmp.Or(c.Value("datastore"), c.ID) }
 
 // options reads the settings of a storage and its secret key.
-func options(tree string, c *storage.Config, user string) (s3.Options, error) {
+func options(tree pvefs.Tree, c *storage.Config, user string) (s3.Options, error) {
 	o := s3.Options{
 		Endpoint: c.Value("endpoint"), Bucket: c.Value("bucket"), Datastore: datastoreName(c), Region: c.Value("region"),
 		AccessKey: c.Value("access-key"), Fingerprint: c.Value("fingerprint"), Tree: tree, User: user,
 	}
 	file := filepath.Join("priv/storage", c.ID+".pw")
-	secret, err := treefile.ReadFile(filepath.Join(tree, file))
+	secret, err := tree.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return o, fmt.Errorf("storage '%s' has no secret key: write it to %s, or run 'pvesm set %[1]s --secret-key'", c.ID, file)
 	}
@@ -122,7 +122,7 @@ func (p Plugin) Status(ctx context.Context, c *storage.Config) (storage.Status, 
 	if err != nil {
 		return storage.Status{}, err
 	}
-	key, settings := [2]string{p.Tree, c.ID}, fmt.Sprint(c.Values, o.SecretKey)
+	key, settings := [2]string{p.Tree.Dir(), c.ID}, fmt.Sprint(c.Values, o.SecretKey)
 	found, _ := recentStatus.Load(key)
 	last, _ := found.(statusEntry)
 	if last.settings == settings && time.Since(last.at) < statusLifetime {

@@ -6,11 +6,11 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"path/filepath"
 	"testing"
 
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/datastore/s3"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestObjectLockOnABucketWithoutItIsInactive(t *testing.T) {
@@ -26,12 +26,12 @@ func TestObjectLockOnABucketWithoutItIsInactive(t *testing.T) {
 			}
 		}))
 		defer server.Close()
-		tree := t.TempDir()
+		tree := pvefs.At(t.TempDir())
 		config := "s3: offsite\n\tendpoint " + server.URL + "\n\tbucket backups\n\taccess-key a\n\tobject-lock 30\n"
 		if err := errors.Join(
-			os.MkdirAll(filepath.Join(tree, "priv/storage"), 0o700),
-			os.WriteFile(filepath.Join(tree, "priv/storage/offsite.pw"), []byte("secret"), 0o600),
-			os.WriteFile(filepath.Join(tree, storage.File), []byte(config), 0o600),
+			os.MkdirAll(tree.Path("priv/storage"), 0o700),
+			os.WriteFile(tree.Path("priv/storage/offsite.pw"), []byte("secret"), 0o600),
+			os.WriteFile(tree.Path(storage.File), []byte(config), 0o600),
 		); err != nil {
 			t.Fatal(err)
 		}

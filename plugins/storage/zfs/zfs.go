@@ -17,7 +17,7 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/plugins/storage/target"
 	"etcpve/plugins/storage/zfspool"
 )
@@ -25,15 +25,15 @@ import (
 // Plugin is the type.
 type Plugin struct {
 	run    storage.Runner
-	tree   string // the cluster file system, with the keys
-	active string // the directory that says which LUN an active volume has
+	tree   pvefs.Tree // the cluster file system, with the keys
+	active string     // the directory that says which LUN an active volume has
 }
 
 // Active is where nodes keep which LUN an active volume has.
 const Active = "/run/etcpve/zfs"
 
 // New returns the type. Keys are below the tree.
-func New(run storage.Runner, tree, active string) Plugin { return Plugin{run, tree, active} }
+func New(run storage.Runner, tree pvefs.Tree, active string) Plugin { return Plugin{run, tree, active} }
 
 var _ interface {
 	storage.Plugin
@@ -68,7 +68,7 @@ func (s server) Run(ctx context.Context, c host.Command) ([]byte, error) {
 // server returns the way to the server of a storage: the host of its portal.
 func (p Plugin) server(c *storage.Config) server {
 	name := target.Host(c)
-	return server{p.run, filepath.Join(p.tree, "priv/zfs", name+"_id_rsa"), "root@" + name}
+	return server{p.run, p.tree.Path("priv/zfs", name+"_id_rsa"), "root@" + name}
 }
 
 func (p Plugin) pool(c *storage.Config) zfspool.Plugin { return zfspool.New(p.server(c)) }
@@ -98,7 +98,7 @@ func (p Plugin) lun(c *storage.Config, v storage.Volume, snapshot string) (strin
 	if snapshot != "" {
 		return "", fmt.Errorf("using a snapshot as a disk is %w", storage.ErrUnsupported)
 	}
-	text, err := treefile.ReadFile(p.lunFile(c, v))
+	text, err := os.ReadFile(p.lunFile(c, v))
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("volume '%s' is not active", v.Name)
 	}

@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/plugins/storage/zfs"
 	"etcpve/plugins/storage/zfspool/zfspooltest"
 )
@@ -118,7 +118,7 @@ func (f *far) device(t *testing.T, path string) string {
 // TestVolumesAreLUNs takes a volume from its beginning to its end.
 func TestVolumesAreLUNs(t *testing.T) {
 	f := &far{Machine: zfspooltest.New("tank/vms"), luns: map[string]string{}}
-	p, c := zfs.New(f, "/etc/pve", t.TempDir()), config()
+	p, c := zfs.New(f, pvefs.At("/etc/pve"), t.TempDir()), config()
 	ctx := t.Context()
 	must := func(err error) {
 		t.Helper()
@@ -184,7 +184,7 @@ func TestVolumesAreLUNs(t *testing.T) {
 // TestWhatHasNoLUNIsRemoved lets the target refuse.
 func TestWhatHasNoLUNIsRemoved(t *testing.T) {
 	f := &far{Machine: zfspooltest.New("tank/vms"), luns: map[string]string{}, stores: []string{"tank-vms-vm-100-disk-0"}}
-	p, c := zfs.New(f, "/etc/pve", t.TempDir()), config()
+	p, c := zfs.New(f, pvefs.At("/etc/pve"), t.TempDir()), config()
 	if name, err := p.Alloc(t.Context(), c, storage.Request{VMID: 100, Bytes: 4 << 20}); err == nil || f.Has("tank/vms/vm-100-disk-0") {
 		t.Errorf("%s, %v", name, err)
 	}
@@ -208,12 +208,12 @@ func (r *record) Run(_ context.Context, c host.Command) ([]byte, error) {
 
 // TestWordsAreQuoted gives a value that means something to a shell to one.
 func TestWordsAreQuoted(t *testing.T) {
-	tree, pool, said := t.TempDir(), "a'; echo $(id) \"*", record{}
+	tree, pool, said := pvefs.At(t.TempDir()), "a'; echo $(id) \"*", record{}
 	s, err := zfs.New(&said, tree, "").Status(t.Context(), config("portal", "192.0.2.7:3261", "pool", pool))
 	if err != nil || s.Total != 42 {
 		t.Fatalf("%+v, %v", s, err)
 	}
-	key := filepath.Join(tree, "priv/zfs/192.0.2.7_id_rsa")
+	key := tree.Path("priv/zfs/192.0.2.7_id_rsa")
 	if got := said[:7]; !slices.Equal(got, []string{"ssh", "-o", "BatchMode=yes", "-i", key, "root@192.0.2.7", "--"}) {
 		t.Errorf("%q", got)
 	}
@@ -226,7 +226,7 @@ func TestWordsAreQuoted(t *testing.T) {
 
 func TestAVolumeThatHasLostItsLUNCanBeUsedAndRemoved(t *testing.T) {
 	f := &far{Machine: zfspooltest.New("tank/vms"), luns: map[string]string{}}
-	p, c := zfs.New(f, "/etc/pve", t.TempDir()), config()
+	p, c := zfs.New(f, pvefs.At("/etc/pve"), t.TempDir()), config()
 	name, err := p.Alloc(t.Context(), c, storage.Request{VMID: 100, Bytes: 4 << 20})
 	v, e := p.Parse(name)
 	lose := func() error { return f.targetcli([]string{"/backstores/block", "delete", "tank-vms-" + name}) }

@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/kit/host/hosttest"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/storagetest"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/guestlist"
 	"etcpve/plugins/storage/zfspool"
 	"etcpve/plugins/storage/zfspool/zfspooltest"
@@ -197,8 +198,8 @@ func TestAVolumeWithAChildDatasetIsNeitherCopiedNorFreed(t *testing.T) {
 	const volume, dataset = "tank:subvol-100-disk-0", "tank/vms/subvol-100-disk-0"
 	m := zfspooltest.New("tank/vms")
 	m.Sets[dataset], m.Sets[dataset+"/db"] = &zfspooltest.Dataset{}, &zfspooltest.Dataset{}
-	c := storage.Catalog{Tree: t.TempDir(), Locks: t.TempDir(), Run: m, Plugins: map[string]storage.Plugin{"zfspool": zfspool.New(m)}}
-	if err := os.WriteFile(c.Tree+"/storage.cfg", []byte("zfspool: tank\n\tpool tank/vms\n"), 0o600); err != nil {
+	c := storage.Catalog{Tree: pvefs.At(t.TempDir()), Node: "n1", Locks: t.TempDir(), Run: m, Plugins: map[string]storage.Plugin{"zfspool": zfspool.New(m)}}
+	if err := os.WriteFile(c.Tree.Path("storage.cfg"), []byte("zfspool: tank\n\tpool tank/vms\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	guestlist.WriteSingleNode(t, c.Tree)

@@ -16,7 +16,7 @@ import (
 func (k *Keeper) Forecast(d desired) desired {
 	d.forecast = true
 	if d.displaced && d.obstacle == "" && d.record.Runs() && d.file.Kind == layout.QEMU {
-		d.obstacle = replacedDisk(view.Dir(k.files.Tree), d.vmid, d.record)
+		d.obstacle = replacedDisk(view.Of(k.files.Tree), d.vmid, d.record)
 	}
 	return d
 }

@@ -12,7 +12,6 @@ import (
 	"log/slog"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"sync"
@@ -29,7 +28,6 @@ import (
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
 )
 
 // Local is what a node has of a guest.
@@ -102,7 +100,7 @@ func (k *Keeper) isHere(vmid uint32) bool {
 	if l, _ := k.guests.Local(vmid); l.Alive {
 		return true
 	}
-	_, err := treefile.Stat(filepath.Join(k.files.Tree, k.files.Guest(vmid).Path()))
+	_, err := k.files.Tree.Stat(k.files.Guest(vmid).Path())
 	return err == nil
 }
 
@@ -236,7 +234,7 @@ func (k *Keeper) Desired(v *view.View, key string) (d desired, err error) {
 
 // obstacle says why a node cannot receive a guest whose file it has; "" if it can.
 func obstacle(v *view.View, g layout.Guest) string {
-	members, e1 := v.MembersIfMounted()
+	members, e1 := v.Members()
 	hasAgent, e2 := v.Exists(holding.MarkerPath(g.Node, g.Kind))
 	member, known := members.Nodes[g.Node]
 	switch err := errors.Join(e1, e2); {
@@ -284,7 +282,7 @@ func (k *Keeper) Observe(_ context.Context, _ string, d desired) (o observed, er
 	}
 	o.abandoned = o.Alive && o.Arriving && d.record.IsElsewhere(k.files.Node) && !k.files.IsReceiving(d.vmid)
 	if r := d.record; r.Leaving || r.State == holding.Restart {
-		if info, err := treefile.Stat(filepath.Join(k.files.Tree, holding.Path(d.vmid))); err == nil {
+		if info, err := k.files.Tree.Stat(holding.Path(d.vmid)); err == nil {
 			age := time.Since(info.ModTime()).Abs()
 			o.renaming, o.restarting = r.Leaving && age < renameWait, r.State == holding.Restart && age < restartWait
 		}
@@ -349,7 +347,7 @@ func (k *Keeper) Apply(ctx context.Context, _ string, a action) error {
 	}
 	// The write also proves that this node's copy of the tree is up to date.
 	changed, err := holder.Update(ctx, k.files.Tree, d.vmid, func(r *holding.Record) bool {
-		now, _ := treefile.ReadFile(filepath.Join(k.files.Tree, holding.Path(d.vmid)))
+		now, _ := k.files.Tree.ReadFile(holding.Path(d.vmid))
 		k.change(r, a)
 		return string(now) == d.text
 	})

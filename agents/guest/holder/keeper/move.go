@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"time"
 
 	"etcpve/agents/guest/guestkit"
@@ -15,7 +14,6 @@ import (
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
 )
 
 // maxMoves is how many guests of a kind follow their files at the same time.
@@ -49,9 +47,9 @@ func backoff(failed reconcile.Attempt[*migration]) time.Duration {
 
 // versionOf tells one place and save of a guest's file from the next.
 func (k *Keeper) versionOf(file layout.Guest) string {
-	path := filepath.Join(k.files.Tree, file.Path())
-	text, e1 := treefile.ReadFile(path)
-	info, e2 := treefile.Stat(path)
+	path := file.Path()
+	text, e1 := k.files.Tree.ReadFile(path)
+	info, e2 := k.files.Tree.Stat(path)
 	if e1 != nil || e2 != nil {
 		return ""
 	}

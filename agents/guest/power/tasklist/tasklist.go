@@ -14,14 +14,16 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/lazyregexp"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Recorder follows the steps of the agent for one kind of guest. A nil Recorder lists nothing.
 type Recorder struct {
-	Tree, Node string
-	Kind       layout.Kind
-	LogDir     string // of the node's tasks
-	Log        *slog.Logger
+	Tree   pvefs.Tree
+	Node   string
+	Kind   layout.Kind
+	LogDir string // of the node's tasks
+	Log    *slog.Logger
 
 	mu   sync.Mutex // guards last
 	last map[uint32]wish

@@ -11,12 +11,13 @@ import (
 	"etcpve/agents/kit/guests/history"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Modification times count whole seconds, so saves within one second have the same mark.
 func TestEachSaveWithinOneSecondIsListedOnce(t *testing.T) {
-	r := &Recorder{Tree: t.TempDir(), Node: "n1", Kind: layout.QEMU, LogDir: t.TempDir(), Log: slog.Default()}
-	tasks, versions := filepath.Join(r.Tree, task.Dir(r.Node)), filepath.Join(r.Tree, history.Dir, layout.PowerPath(100))
+	r := &Recorder{Tree: pvefs.At(t.TempDir()), Node: "n1", Kind: layout.QEMU, LogDir: t.TempDir(), Log: slog.Default()}
+	tasks, versions := r.Tree.Path(task.Dir(r.Node)), r.Tree.Path(history.Dir, layout.PowerPath(100))
 	for _, dir := range []string{tasks, versions} {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			t.Fatal(err)

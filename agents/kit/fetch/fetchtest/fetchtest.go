@@ -7,16 +7,15 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"path/filepath"
 	"testing"
 
 	"etcpve/cfs/format/datacenter"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Mirror serves a new directory by HTTP, and returns it with its URL. It also gives the tree a
 // proxy that fails the test, so that no request leaves the machine.
-func Mirror(t *testing.T, tree string) (dir, url string) {
+func Mirror(t *testing.T, tree pvefs.Tree) (dir, url string) {
 	t.Helper()
 	dir = t.TempDir()
 	mirror := httptest.NewServer(http.FileServer(http.Dir(dir)))
@@ -26,7 +25,7 @@ func Mirror(t *testing.T, tree string) (dir, url string) {
 	}))
 	t.Cleanup(mirror.Close)
 	t.Cleanup(proxy.Close)
-	if err := draft.Save(filepath.Join(tree, datacenter.File), []byte("http_proxy: "+proxy.URL+"\n"), 0o644); err != nil {
+	if err := tree.Save(datacenter.File, []byte("http_proxy: "+proxy.URL+"\n")); err != nil {
 		t.Fatal(err)
 	}
 	return dir, mirror.URL

@@ -11,7 +11,7 @@ import (
 	"etcpve/cfs/format/inventoryfile"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Lifetime tells the latest guest with a VMID from earlier ones.
@@ -22,7 +22,7 @@ type Lifetime struct {
 
 // GuestLifetime returns the lifetime of the latest guest with a VMID, whatever its node and kind. It goes
 // on across a removal of the guest's file only if the guest's ID is the same afterwards.
-func GuestLifetime(tree string, vmid uint32) (l Lifetime, err error) {
+func GuestLifetime(tree pvefs.Tree, vmid uint32) (l Lifetime, err error) {
 	all, err := guestVersions(tree, vmid)
 	if err != nil {
 		return l, err
@@ -52,10 +52,10 @@ func GuestLifetime(tree string, vmid uint32) (l Lifetime, err error) {
 
 // GuestID returns the identity of the guest that had a VMID at a commit, or "" if there was none or it had
 // none. isNew says that the commit created the guest, whose record is written a moment later.
-func GuestID(tree string, vmid uint32, commit uint64, isNew bool) (string, error) {
+func GuestID(tree pvefs.Tree, vmid uint32, commit uint64, isNew bool) (string, error) {
 	all, err := Log(tree, inventoryfile.Path(vmid))
 	if isUnchanged := err == nil && len(all) == 0; isUnchanged { // for as long as the history goes back
-		record, err := view.Dir(tree).Text(inventoryfile.Path(vmid))
+		record, err := view.Of(tree).Text(inventoryfile.Path(vmid))
 		return inventoryfile.ID([]byte(record)), err
 	}
 	later := slices.IndexFunc(all, func(v Version) bool { return v.Index > commit })
@@ -79,8 +79,8 @@ func GuestID(tree string, vmid uint32, commit uint64, isNew bool) (string, error
 }
 
 // guestVersions returns the versions of all configurations with a VMID, oldest first.
-func guestVersions(tree string, vmid uint32) (all []Version, err error) {
-	nodes, err := treefile.ReadDir(filepath.Join(tree, Dir, "nodes"))
+func guestVersions(tree pvefs.Tree, vmid uint32) (all []Version, err error) {
+	nodes, err := tree.ReadDir(filepath.Join(Dir, "nodes"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}

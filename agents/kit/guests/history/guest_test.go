@@ -7,11 +7,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"etcpve/cfs/layout/pvefs"
 )
 
 // writeLog writes the history of a file from words "INDEX=CONTENT". The content "-" is a removal.
-func writeLog(t *testing.T, tree, name, versions string) {
-	dir, log := filepath.Join(tree, Dir, name), ""
+func writeLog(t *testing.T, tree pvefs.Tree, name, versions string) {
+	dir, log := tree.Path(Dir, name), ""
 	err := os.MkdirAll(dir, 0o755)
 	for word := range strings.FieldsSeq(versions) {
 		index, id, _ := strings.Cut(word, "=")
@@ -40,7 +42,7 @@ func TestALifetimeFollowsTheGuestsID(t *testing.T) {
 		{"a record that is older than the history", "1 2=- 3", "", "0=a 4=a", 0, 0},
 		{"a record without a history", "1 2=- 3", "", "", 0, 0},
 	} {
-		tree := t.TempDir()
+		tree := pvefs.At(t.TempDir())
 		writeLog(t, tree, "nodes/n1/qemu-server/100.conf", c.onFirst)
 		writeLog(t, tree, "nodes/n2/qemu-server/100.conf", c.onSecond)
 		writeLog(t, tree, "priv/inventory/100", c.record)

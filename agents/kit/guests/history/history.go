@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Dir is the virtual directory with the earlier versions of all files.
@@ -30,8 +30,8 @@ type Version struct {
 }
 
 // Log returns the versions of a file, oldest first. There may be none.
-func Log(tree, name string) (all []Version, err error) {
-	text, err := treefile.ReadFile(filepath.Join(tree, Dir, name, "log"))
+func Log(tree pvefs.Tree, name string) (all []Version, err error) {
+	text, err := tree.ReadFile(filepath.Join(Dir, name, "log"))
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		return nil, nil
 	}
@@ -52,10 +52,10 @@ func Log(tree, name string) (all []Version, err error) {
 }
 
 // Content returns what a file held in a version.
-func Content(tree string, v Version) (string, error) {
+func Content(tree pvefs.Tree, v Version) (string, error) {
 	if v.Removed {
 		return "", nil
 	}
-	text, err := treefile.ReadFile(filepath.Join(tree, Dir, v.File, strconv.FormatUint(v.Index, 10)))
+	text, err := tree.ReadFile(filepath.Join(Dir, v.File, strconv.FormatUint(v.Index, 10)))
 	return string(text), err
 }

@@ -6,6 +6,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/inventoryfile"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // IsBackedUp reports whether a container's volume is backed up if its line lacks the key backup. Volumes
@@ -17,7 +18,7 @@ func (r Record) IsBackedUp(volume string) bool {
 func (r *Record) markBackedUp(volume string) { r.Identity[inventoryfile.BackupKey(volume)] = "1" }
 
 // MarkBackedUp gives volumes of a container the mark that IsBackedUp reads. It does nothing for a VM, whose disks need none.
-func MarkBackedUp(ctx context.Context, tree string, kind layout.Kind, vmid uint32, volumes ...string) error {
+func MarkBackedUp(ctx context.Context, tree pvefs.Tree, kind layout.Kind, vmid uint32, volumes ...string) error {
 	if kind != layout.LXC || len(volumes) == 0 {
 		return nil
 	}
@@ -29,7 +30,7 @@ func MarkBackedUp(ctx context.Context, tree string, kind layout.Kind, vmid uint3
 }
 
 // WithBackupDefaults is guest.WithBackupDefaults with the marks in the record of a VMID.
-func WithBackupDefaults(tree string, kind layout.Kind, vmid uint32, s *guest.Section) (*guest.Section, error) {
+func WithBackupDefaults(tree pvefs.Tree, kind layout.Kind, vmid uint32, s *guest.Section) (*guest.Section, error) {
 	if kind != layout.LXC {
 		return s, nil
 	}

@@ -6,6 +6,7 @@ import (
 
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestBackupMarksFollowTheirVolumes(t *testing.T) {
@@ -23,7 +24,7 @@ func TestBackupMarksFollowTheirVolumes(t *testing.T) {
 		{"swapped keys", both, "mp0: OLD,mp=/b\nmp1: NEW,mp=/a\n", "NEW"},
 		{"a deletion", both, "mp1: OLD,mp=/b\n", ""},
 	} {
-		tree := t.TempDir()
+		tree := pvefs.At(t.TempDir())
 		if err := MarkBackedUp(t.Context(), tree, layout.LXC, 100, spell("NEW")); err != nil {
 			t.Fatal(err)
 		}

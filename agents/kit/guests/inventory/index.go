@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -18,7 +17,7 @@ import (
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/format/vmlist"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Guest is what one configuration names.
@@ -56,7 +55,7 @@ type Index struct {
 	// Deleted has the volumes of guests that have a record and no configuration. They may still run.
 	Deleted map[uint32][]string
 
-	tree    string
+	tree    pvefs.Tree
 	started int64 // of the daemon, which numbers the versions in list
 	list    []byte
 	read    time.Time
@@ -81,11 +80,11 @@ const recentAge = 2 * time.Second
 
 // Recent is Current for reports: it returns the last index if that is young and already has this
 // version of a configuration, so that a look at all guests does not list them all for each.
-func Recent(tree string, c *guest.Config) (*Index, error) {
+func Recent(tree pvefs.Tree, c *guest.Config) (*Index, error) {
 	indexes.Lock()
 	x := indexes.last
 	indexes.Unlock()
-	if x != nil && x.tree == tree && time.Since(x.read) < recentAge {
+	if x != nil && x.tree.Dir() == tree.Dir() && time.Since(x.read) < recentAge {
 		if g := x.Find(c.VMID); g != nil && g.Digest == c.Digest {
 			return x, nil
 		}
@@ -97,7 +96,7 @@ func Recent(tree string, c *guest.Config) (*Index, error) {
 const maxReads = 20
 
 // Current returns the index of a tree as it is now.
-func Current(tree string) (*Index, error) {
+func Current(tree pvefs.Tree) (*Index, error) {
 	indexes.Lock()
 	defer indexes.Unlock()
 	for range maxReads {
@@ -115,13 +114,13 @@ func Current(tree string) (*Index, error) {
 
 var errMoved = errors.New("guest configurations kept moving while they were being read: try again")
 
-func readIndex(tree string, last *Index) (*Index, error) {
+func readIndex(tree pvefs.Tree, last *Index) (*Index, error) {
 	x := &Index{tree: tree, started: daemonStart(tree), read: time.Now()}
 	var err error
-	if x.list, err = treefile.ReadFile(filepath.Join(tree, vmlist.File)); err != nil {
+	if x.list, err = tree.ReadFile(vmlist.File); err != nil {
 		return nil, err
 	}
-	if last == nil || last.tree != tree || last.started != x.started || x.started == 0 {
+	if last == nil || last.tree.Dir() != tree.Dir() || last.started != x.started || x.started == 0 {
 		last = &Index{}
 	}
 	if bytes.Equal(x.list, last.list) {
@@ -135,7 +134,7 @@ func readIndex(tree string, last *Index) (*Index, error) {
 	for _, g := range slices.SortedFunc(maps.Keys(versions), func(a, b layout.Guest) int { return cmp.Compare(a.VMID, b.VMID) }) {
 		known := last.Find(g.VMID)
 		if known == nil || known.Guest != g || known.version != versions[g] {
-			text, err := treefile.ReadFile(filepath.Join(tree, g.Path()))
+			text, err := tree.ReadFile(g.Path())
 			if errors.Is(err, fs.ErrNotExist) {
 				return nil, errMoved
 			} else if err != nil {
@@ -155,14 +154,14 @@ func readIndex(tree string, last *Index) (*Index, error) {
 }
 
 func (x *Index) readDeleted() error {
-	names, err := view.Dir(x.tree).List(Dir)
+	names, err := view.Of(x.tree).List(Dir)
 	if errors.Is(err, fs.ErrPermission) { // only root reads records, and only root changes volumes
 		return nil
 	}
 	x.Deleted = map[uint32][]string{}
 	for _, name := range names {
 		if vmid, ok := layout.ParseVMID(name); ok && x.Find(vmid) == nil {
-			text, err := treefile.ReadFile(filepath.Join(x.tree, Path(vmid)))
+			text, err := x.tree.ReadFile(Path(vmid))
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return fmt.Errorf("%s: %w", Path(vmid), err)
 			}
@@ -175,19 +174,19 @@ func (x *Index) readDeleted() error {
 // holders keeps the last list of the volumes that running guests have open.
 var holders struct {
 	sync.Mutex
-	tree    string
+	tree    pvefs.Tree
 	read    time.Time
 	volumes map[uint32]holding.Record
 }
 
 // Holders returns the holder records of all guests, as read at a time or later. It finds a guest that
 // has a volume open which is neither named after it nor in its file, at one read for each running guest.
-func Holders(tree string, notBefore time.Time) (map[uint32]holding.Record, error) {
+func Holders(tree pvefs.Tree, notBefore time.Time) (map[uint32]holding.Record, error) {
 	holders.Lock()
 	defer holders.Unlock()
-	if holders.tree != tree || holders.read.Before(notBefore) {
+	if holders.tree.Dir() != tree.Dir() || holders.read.Before(notBefore) {
 		now := time.Now()
-		all, err := holding.All(treefile.DirFS(tree))
+		all, err := holding.All(tree)
 		if err != nil {
 			return nil, err
 		}
@@ -197,9 +196,9 @@ func Holders(tree string, notBefore time.Time) (map[uint32]holding.Record, error
 }
 
 // daemonStart returns when the daemon of a mount was started, and 0 while it restarts.
-func daemonStart(tree string) int64 {
+func daemonStart(tree pvefs.Tree) int64 {
 	var version struct{ StartTime int64 }
-	if text, err := treefile.ReadFile(filepath.Join(tree, ".version")); err != nil || json.Unmarshal(text, &version) != nil {
+	if text, err := tree.ReadFile(".version"); err != nil || json.Unmarshal(text, &version) != nil {
 		return 0
 	}
 	return version.StartTime

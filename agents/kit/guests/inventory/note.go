@@ -13,6 +13,7 @@ import (
 	"etcpve/cfs/format/inventoryfile"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Summary is the part of a configuration that a record follows.
@@ -90,7 +91,7 @@ func VolumeOf(value string) string {
 
 // NoteEdit records a change that a tool or a task has made to a configuration. Such a change is
 // deliberate: a volume that it removes is forgotten, and the sizes that it writes are true. The notes are applied last.
-func NoteEdit(ctx context.Context, tree string, vmid uint32, before, after Summary, notes ...func(*Record)) error {
+func NoteEdit(ctx context.Context, tree pvefs.Tree, vmid uint32, before, after Summary, notes ...func(*Record)) error {
 	return Update(ctx, tree, vmid, func(r *Record) {
 		r.passBackupMarks(before, after)
 		r.noteNames(before, after)
@@ -159,8 +160,8 @@ func (r Record) Successors() map[string]string {
 }
 
 // NoteNewVolume records a volume that was made for a guest and is not in its file yet.
-func NoteNewVolume(ctx context.Context, tree string, vmid uint32, volume string) error {
-	g, _, err := view.Dir(tree).Locate(vmid)
+func NoteNewVolume(ctx context.Context, tree pvefs.Tree, vmid uint32, volume string) error {
+	g, _, err := view.Of(tree).Locate(vmid)
 	if err != nil {
 		return err
 	}
@@ -229,7 +230,7 @@ func (r *Record) noteReplacement(old, volume string, before, after Summary) {
 
 // AnnounceEdit records the volumes, snapshots and saved memory that a tool or task is about to replace or end.
 // It is for an edit that cannot be one commit with NoteEdit: an outdated copy that is saved between the two would bring them back.
-func AnnounceEdit(ctx context.Context, tree string, vmid uint32, before, after Summary) error {
+func AnnounceEdit(ctx context.Context, tree pvefs.Tree, vmid uint32, before, after Summary) error {
 	successors := map[string]string{}
 	for key, value := range after.Drives {
 		if old, volume := VolumeOf(before.Drives[key]), VolumeOf(value); NamedAfter(old) == vmid && NamedAfter(volume) == vmid && old != volume {
@@ -249,7 +250,7 @@ func AnnounceEdit(ctx context.Context, tree string, vmid uint32, before, after S
 }
 
 // NoteReassignment records that a task gives the disk under one guest's key to another guest.
-func NoteReassignment(ctx context.Context, tree string, source uint32, sourceKey string, target uint32, targetKey string) error {
+func NoteReassignment(ctx context.Context, tree pvefs.Tree, source uint32, sourceKey string, target uint32, targetKey string) error {
 	return errors.Join(
 		Update(ctx, tree, source, func(r *Record) { r.GivenAway[sourceKey] = target }),
 		Update(ctx, tree, target, func(r *Record) {
@@ -259,7 +260,7 @@ func NoteReassignment(ctx context.Context, tree string, source uint32, sourceKey
 }
 
 // WithdrawReassignment takes back the note of a reassignment that has failed between two of its saves.
-func WithdrawReassignment(ctx context.Context, tree string, source uint32, sourceKey string, target uint32, targetKey string) error {
+func WithdrawReassignment(ctx context.Context, tree pvefs.Tree, source uint32, sourceKey string, target uint32, targetKey string) error {
 	return errors.Join(
 		Update(ctx, tree, source, func(r *Record) { delete(r.GivenAway, sourceKey) }),
 		Update(ctx, tree, target, func(r *Record) {

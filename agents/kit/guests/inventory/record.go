@@ -12,7 +12,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"path/filepath"
 	"slices"
 
 	"etcpve/agents/kit/guests/history"
@@ -20,8 +19,7 @@ import (
 	"etcpve/cfs/format/inventoryfile"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Dir holds the records, relative to the tree.
@@ -178,8 +176,8 @@ func (r Record) encode() []byte {
 
 // Load returns the record of a guest; it is empty if there is none. If an older copy of the tree
 // has replaced or deleted the file, the newer record is taken from the history.
-func Load(tree string, vmid uint32) (Record, error) {
-	text, err := treefile.ReadFile(filepath.Join(tree, Path(vmid)))
+func Load(tree pvefs.Tree, vmid uint32) (Record, error) {
+	text, err := tree.ReadFile(Path(vmid))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return parse(nil), err
 	}
@@ -195,7 +193,7 @@ func ReadFile(v *view.View, path string) (Record, error) {
 	return parse([]byte(text)), err
 }
 
-func newest(tree string, vmid uint32, text []byte) (Record, error) {
+func newest(tree pvefs.Tree, vmid uint32, text []byte) (Record, error) {
 	versions, err := history.Log(tree, Path(vmid))
 	versions = slices.DeleteFunc(versions, func(v history.Version) bool { return v.Removed })
 	var earlier [][]byte
@@ -209,10 +207,10 @@ func newest(tree string, vmid uint32, text []byte) (Record, error) {
 
 // Update changes the record of a guest, and gives the guest an ID if it has none. It writes nothing
 // if the record stays the same. The function change may be called more than once.
-func Update(ctx context.Context, tree string, vmid uint32, change func(*Record)) error {
+func Update(ctx context.Context, tree pvefs.Tree, vmid uint32, change func(*Record)) error {
 	return update(ctx, tree, vmid, func(r *Record) (err error) {
 		id := cmp.Or(r.ID(), inventoryfile.NewID())
-		if r.PCILayout, err = r.InitialLayout(view.Dir(tree)); err != nil {
+		if r.PCILayout, err = r.InitialLayout(view.Of(tree)); err != nil {
 			return err
 		}
 		change(r)
@@ -221,8 +219,8 @@ func Update(ctx context.Context, tree string, vmid uint32, change func(*Record))
 	})
 }
 
-func update(ctx context.Context, tree string, vmid uint32, change func(*Record) error) error {
-	err := draft.Edit(ctx, filepath.Join(tree, Path(vmid)), 0o600, func(old []byte) ([]byte, error) {
+func update(ctx context.Context, tree pvefs.Tree, vmid uint32, change func(*Record) error) error {
+	err := tree.Edit(ctx, Path(vmid), func(old []byte) ([]byte, error) {
 		r, err := newest(tree, vmid, old)
 		if err != nil {
 			return nil, err
@@ -238,12 +236,7 @@ func update(ctx context.Context, tree string, vmid uint32, change func(*Record) 
 			return old, nil
 		}
 		r.Serial++
-		for _, dir := range []string{filepath.Dir(Dir), Dir} { // one by one: the tree itself is never created
-			if err := mkdir(filepath.Join(tree, dir)); err != nil {
-				return nil, err
-			}
-		}
-		return r.encode(), nil
+		return r.encode(), tree.MkdirAll(Dir)
 	})
 	if err != nil {
 		return fmt.Errorf("%s: %w", Path(vmid), err)
@@ -251,24 +244,13 @@ func update(ctx context.Context, tree string, vmid uint32, change func(*Record) 
 	return nil
 }
 
-func mkdir(path string) error {
-	_, err := treefile.Stat(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		err = treefile.Mkdir(path, 0o700)
-	}
-	if errors.Is(err, fs.ErrExist) {
-		return nil
-	}
-	return err
-}
-
 // Forget removes the record of a guest that is gone, so that the next guest with its VMID
 // inherits nothing. It empties the record first, because Load also finds deleted files.
-func Forget(ctx context.Context, tree string, vmid uint32) error {
+func Forget(ctx context.Context, tree pvefs.Tree, vmid uint32) error {
 	if err := update(ctx, tree, vmid, func(r *Record) error { *r = Record{Serial: r.Serial}; return nil }); err != nil {
 		return err
 	}
-	if err := treefile.Remove(filepath.Join(tree, Path(vmid))); !errors.Is(err, fs.ErrNotExist) {
+	if err := tree.Remove(Path(vmid)); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
@@ -276,14 +258,14 @@ func Forget(ctx context.Context, tree string, vmid uint32) error {
 
 // Disinherit empties the record of a guest that was just created. The guest keeps the ID that came
 // with its file, unless that is the one that the VMID had before.
-func Disinherit(ctx context.Context, tree string, vmid uint32, earlierID string) error {
+func Disinherit(ctx context.Context, tree pvefs.Tree, vmid uint32, earlierID string) error {
 	return update(ctx, tree, vmid, func(r *Record) (err error) {
 		id := r.ID()
 		if id == "" || id == earlierID {
 			id = inventoryfile.NewID()
 		}
 		*r = Record{Format: inventoryfile.Format, Serial: r.Serial, Identity: map[string]string{inventoryfile.IDKey: id}}
-		r.PCILayout, err = inventoryfile.NewLayout(view.Dir(tree).Members())
+		r.PCILayout, err = inventoryfile.NewLayout(view.Of(tree).Members())
 		return err
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"etcpve/cfs/format/rules/owned"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // formatOne is a record as the releases before format 2 wrote it.
@@ -18,14 +19,14 @@ const formatOne = `{"serial": 4, "volumes": {"a:100/vm-100-disk-0.raw": {"listed
 	"drives": {"scsi0": "a:100/vm-100-disk-0.raw"}, "made": {"scsi0 a": "a:100/vm-100-disk-0.raw"}, "identity": {"net0": "BC:24:11:00:00:01"}}`
 
 func TestTheIdentityOfAGuest(t *testing.T) {
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	path := filepath.Join(tree, Path(100))
+	path := tree.Path(Path(100))
 	updated := func() Record {
 		t.Helper()
 		must(Update(t.Context(), tree, 100, func(*Record) {}))
@@ -70,7 +71,7 @@ func TestAReplacementIsKnownBeforeTheSaveAndAfterRenumbering(t *testing.T) {
 		c, _ := guest.Parse(layout.QEMU, 100, text)
 		return Summarize(c)
 	}
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	if err := AnnounceEdit(t.Context(), tree, 100, summary("scsi0: "+old+"\n"), summary("scsi0: "+moved+"\nunused0: "+old+"\n")); err != nil {
 		t.Fatal(err)
 	}
@@ -92,14 +93,14 @@ func TestACopyFromBeforeARestoreSwapsNoDisks(t *testing.T) {
 		"sata0: sa:100/vm-100-disk-1.raw\nscsi0: sa:100/vm-100-disk-2.raw\n",
 		"sata0: sb:100/vm-100-disk-1.raw\nscsi0: sb:100/vm-100-disk-0.raw\n",
 	} {
-		tree := t.TempDir()
+		tree := pvefs.At(t.TempDir())
 		archived, _ := guest.Parse(layout.QEMU, 100, before)
 		restored, _ := guest.Parse(layout.QEMU, 100, after)
 		note := func(r *Record) { r.NoteRestore(guest.Volumes(layout.QEMU, archived.Main), restored, "") }
 		if err := NoteEdit(t.Context(), tree, 100, Summary{lock: "create"}, Summarize(restored), note); err != nil {
 			t.Fatal(err)
 		}
-		if got, _ := (owned.Tree{View: view.Dir(tree)}).Keep("nodes/n1/qemu-server/100.conf", after, before); got != after {
+		if got, _ := (owned.Tree{View: view.Of(tree)}).Keep("nodes/n1/qemu-server/100.conf", after, before); got != after {
 			t.Errorf("the copy is saved as %q, want %q", got, after)
 		}
 	}
@@ -107,7 +108,7 @@ func TestACopyFromBeforeARestoreSwapsNoDisks(t *testing.T) {
 
 func TestARequestFollowsTheConversionOfItsDisk(t *testing.T) {
 	const disk = "efidisk0: sa:100/vm-100-disk-0.raw"
-	tree, before := t.TempDir(), Summary{}
+	tree, before := pvefs.At(t.TempDir()), Summary{}
 	for _, text := range []string{disk + ",efitype=2m\n", disk + ",efitype=4m\n"} {
 		c, _ := guest.Parse(layout.QEMU, 100, text)
 		if err := NoteEdit(t.Context(), tree, 100, before, Summarize(c)); err != nil {

@@ -11,6 +11,7 @@ import (
 	"etcpve/cfs/format/rules/owned"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // These tests check the rule of package owned against the records that tasks really write.
@@ -62,10 +63,10 @@ func parseVM(text string) *guest.Config {
 
 func (e event) play(t *testing.T) past {
 	dir := t.TempDir()
-	p := past{[]*guest.Config{parseVM(firstVersion)}, owned.Tree{View: view.Dir(dir)}}
+	p := past{[]*guest.Config{parseVM(firstVersion)}, owned.Tree{View: view.Of(pvefs.At(dir))}}
 	for _, lines := range e.edits {
 		next := parseVM(firstVersion + lines) // the last line of a key counts
-		if err := NoteEdit(t.Context(), dir, 100, Summarize(p.present()), Summarize(next)); err != nil {
+		if err := NoteEdit(t.Context(), pvefs.At(dir), 100, Summarize(p.present()), Summarize(next)); err != nil {
 			t.Fatal(err)
 		}
 		p.versions = append(p.versions, next)

@@ -3,7 +3,6 @@ package inventory
 import (
 	"cmp"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -12,7 +11,6 @@ import (
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
 )
 
 // A Run is a guest that runs on a node, which need not be the node of its configuration.
@@ -29,7 +27,7 @@ type Run struct {
 // Runs returns where a guest runs, as seen from the local node, and with which volumes.
 func (x *Index) Runs(vmid uint32, local string) (runs []Run, err error) {
 	nodes := []string{local}
-	members, err := view.Dir(x.tree).Members()
+	members, err := view.Of(x.tree).Members()
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +54,7 @@ func (x *Index) Runs(vmid uint32, local string) (runs []Run, err error) {
 // withHolder adds what a guest's holder record says, which counts even while its node is silent. A start
 // writes the record before it opens any volume, and the status only afterwards.
 func (x *Index) withHolder(vmid uint32, runs []Run) ([]Run, error) {
-	r, err := holding.Read(view.Dir(x.tree), vmid)
+	r, err := holding.Read(view.Of(x.tree), vmid)
 	if err != nil || !r.Runs() || r.RunsAs != 0 {
 		return runs, err
 	}
@@ -77,7 +75,7 @@ func (x *Index) withHolder(vmid uint32, runs []Run) ([]Run, error) {
 
 // NodeOf returns the node that has a guest's local volumes: that of its file, unless another one holds it.
 func (x *Index) NodeOf(g *Guest) (string, error) {
-	r, err := holding.Read(view.Dir(x.tree), g.VMID)
+	r, err := holding.Read(view.Of(x.tree), g.VMID)
 	return cmp.Or(r.Node, g.Node), err
 }
 
@@ -105,7 +103,7 @@ func (x *Index) run(g layout.Guest, status reconcile.Document) (Run, error) {
 			}
 		}
 	}
-	if text, err := treefile.ReadFile(filepath.Join(x.tree, g.Path())); err == nil && status.IsOf(text) && !waits("power") {
+	if text, err := x.tree.ReadFile(g.Path()); err == nil && status.IsOf(text) && !waits("power") {
 		return run, nil
 	}
 	r, err := Load(x.tree, g.VMID)

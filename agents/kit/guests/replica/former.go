@@ -7,6 +7,7 @@ import (
 
 	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Former is what the nodes still have under the VMID that a guest had before it was renumbered. Those
@@ -44,9 +45,9 @@ func (f *Former) filter(stays func(node string) bool) *Former {
 
 // Inherit gives a renumbered guest on a node the copies in the record of its last trash entry. It may be
 // repeated. If the guest has moved or been replicated under its new VMID, they stay in the trash.
-func Inherit(ctx context.Context, tree string, vmid uint32, node string, left trash.Entry) error {
-	text, err := view.Dir(tree).Text(left.ReplicasPath())
-	old, unreadable := parse(left.VMID, text)
+func Inherit(ctx context.Context, tree pvefs.Tree, vmid uint32, node string, left trash.Entry) error {
+	text, err := view.Of(tree).Text(left.ReplicasPath())
+	old, unreadable := fileOf(left.VMID).Parse([]byte(text))
 	if err != nil || unreadable != nil || old.Node != node || old.IsBlank() {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // ErrGuestEnded is the end of a mirror whose guest no longer runs.
@@ -44,7 +45,7 @@ func (c Copy) DataTime() int64 {
 
 // MarkStale records that a guest is about to write what its copies lack. It always writes, which also
 // proves that no earlier write of the record is still on its way. It fails if node has lost the guest.
-func MarkStale(ctx context.Context, tree string, vmid uint32, node string) error {
+func MarkStale(ctx context.Context, tree pvefs.Tree, vmid uint32, node string) error {
 	_, err := Update(ctx, tree, vmid, func(r *Record) error {
 		switch {
 		case r.Node == "":
@@ -64,8 +65,8 @@ func MarkStale(ctx context.Context, tree string, vmid uint32, node string) error
 // KeepLastCopyInSync covers work on a stopped guest that has lost a replicated volume. That work marks a
 // synchronous copy stale although it is bound to fail, and no run could bring the copy in sync again.
 // restore takes the mark back if hasLostVolume still holds, so that HA may use the copy.
-func KeepLastCopyInSync(ctx context.Context, tree string, vmid uint32, node string, hasLostVolume func(Copy) bool) (restore func()) {
-	before, _ := Read(view.Dir(tree), vmid) // whoever needs the record reports that it cannot be read
+func KeepLastCopyInSync(ctx context.Context, tree pvefs.Tree, vmid uint32, node string, hasLostVolume func(Copy) bool) (restore func()) {
+	before, _ := Read(view.Of(tree), vmid) // whoever needs the record reports that it cannot be read
 	target := before.InSync()
 	if target == "" || !before.IsLiveOn(node) || !hasLostVolume(before.Copies[target]) {
 		return func() {}

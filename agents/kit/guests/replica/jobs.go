@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,7 +18,7 @@ import (
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // File has the jobs, relative to the tree.
@@ -106,8 +105,8 @@ func parseJobs(text string) (jobs Jobs) {
 }
 
 // EditJobs changes the file of the jobs.
-func EditJobs(ctx context.Context, tree string, change func(*section.Document) error) error {
-	return draft.Edit(ctx, filepath.Join(tree, File), 0o640, func(text string) (string, error) {
+func EditJobs(ctx context.Context, tree pvefs.Tree, change func(*section.Document) error) error {
+	return tree.Edit(ctx, File, func(text string) (string, error) {
 		file := section.ParseDocument(text, definitions.Replication.Bare)
 		err := change(file)
 		return file.String(), err

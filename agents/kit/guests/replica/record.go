@@ -7,12 +7,10 @@ package replica
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -20,8 +18,7 @@ import (
 	"etcpve/cfs/format/rules/attachment"
 	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Dir holds the records, relative to the tree.
@@ -33,15 +30,11 @@ func Path(vmid uint32) string { return fmt.Sprintf("%s/%d", Dir, vmid) }
 // KeptMark is part of the names of the volumes that are kept after a takeover.
 const KeptMark = "-diverged-"
 
-// version is the number of the record's format.
-const version = 1
-
 // A Record says which node has a guest's live volumes, and which copies other nodes have. The zero
 // Record is that of a guest without copies.
 type Record struct {
-	Version int    `json:"version"`
-	Serial  uint64 `json:"serial"` // rises with each write
-	Node    string `json:"node"`   // has the live volumes
+	Serial uint64 `json:"serial"` // rises with each write
+	Node   string `json:"node"`   // has the live volumes
 
 	// Guest is the identity of the guest. It is missing after an older release has written the record.
 	Guest string `json:"guest,omitempty"`
@@ -237,22 +230,17 @@ func (r Record) WhyNotLive(node string) string {
 	return fmt.Sprintf("the guest's volumes are on node %s, and this node has no complete copy of them", r.Node)
 }
 
-func parse(vmid uint32, text string) (r Record, err error) {
-	if text != "" {
-		if err := json.Unmarshal([]byte(text), &r); err != nil {
-			return Record{}, fmt.Errorf("%s: %w", Path(vmid), err)
-		}
-	}
-	if r.Version > version {
-		return Record{}, fmt.Errorf("%s: format %d is that of a newer release; upgrade this node", Path(vmid), r.Version)
-	}
+func fileOf(vmid uint32) pvefs.Record[Record] {
+	return pvefs.Record[Record]{Name: Path(vmid), Format: 1, Remedy: "restore it from the history", Upgrade: (*Record).makeMaps, FormatKey: "version", Indent: " "}
+}
+
+func (r *Record) makeMaps() {
 	if r.Copies == nil {
 		r.Copies = map[string]Copy{}
 	}
 	if r.Kept == nil {
 		r.Kept = map[string][]string{}
 	}
-	return r, nil
 }
 
 // errNotMounted keeps a restart of pmxcfs from looking like a guest without copies.
@@ -270,7 +258,7 @@ func Read(v *view.View, vmid uint32) (Record, error) {
 	if err != nil {
 		return Record{}, err
 	}
-	r, err := parse(vmid, text)
+	r, err := fileOf(vmid).Parse([]byte(text))
 	if err == nil && r.Guest != "" {
 		_, err = r.identify(v, vmid)
 	}
@@ -304,13 +292,13 @@ var ErrUnchanged = errors.New("the record needs no change")
 
 // Update changes a record by compare-and-swap and returns the result, which the write proves to be
 // current. change may be called more than once.
-func Update(ctx context.Context, tree string, vmid uint32, change func(*Record) error) (r Record, err error) {
-	err = draft.Edit(ctx, filepath.Join(tree, Path(vmid)), 0o600, func(old []byte) (_ []byte, err error) {
-		if r, err = parse(vmid, string(old)); len(old) == 0 {
-			r, err = Read(view.Dir(tree), vmid) // if it finds one, the save is refused and repeated
+func Update(ctx context.Context, tree pvefs.Tree, vmid uint32, change func(*Record) error) (r Record, err error) {
+	err = tree.Edit(ctx, Path(vmid), func(old []byte) (_ []byte, err error) {
+		if r, err = fileOf(vmid).Parse(old); len(old) == 0 {
+			r, err = Read(view.Of(tree), vmid) // if it finds one, the save is refused and repeated
 		}
 		if err == nil {
-			r.Guest, err = r.identify(view.Dir(tree), vmid)
+			r.Guest, err = r.identify(view.Of(tree), vmid)
 		}
 		if err != nil {
 			return nil, err
@@ -323,9 +311,8 @@ func Update(ctx context.Context, tree string, vmid uint32, change func(*Record) 
 			r.Kept[node] = slices.DeleteFunc(kept, func(volume string) bool { return slices.Contains(r.Copies[node].Volumes(), volume) })
 		}
 		maps.DeleteFunc(r.Kept, func(_ string, volumes []string) bool { return len(volumes) == 0 })
-		r.Version, r.Serial = version, r.Serial+1
-		text, _ := json.MarshalIndent(r, "", " ") // strings and numbers always encode
-		return append(text, '\n'), MakeDir(tree)
+		r.Serial++
+		return fileOf(vmid).Encode(r), tree.MkdirAll(Dir)
 	})
 	if errors.Is(err, ErrUnchanged) {
 		err = nil
@@ -333,26 +320,13 @@ func Update(ctx context.Context, tree string, vmid uint32, change func(*Record) 
 	return r, err
 }
 
-// MakeDir creates the directory of the records, but never the tree itself.
-func MakeDir(tree string) error {
-	for _, dir := range []string{filepath.Dir(Dir), Dir} {
-		if _, err := treefile.Stat(filepath.Join(tree, dir)); err == nil {
-			continue
-		}
-		if err := treefile.Mkdir(filepath.Join(tree, dir), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
-			return err
-		}
-	}
-	return nil
-}
-
 // Forget removes the record of a guest that is gone, so that the next guest with its VMID inherits no copy.
-func Forget(tree string, vmid uint32) error {
-	path := filepath.Join(tree, Path(vmid))
-	if _, err := treefile.Stat(path); err != nil {
+func Forget(tree pvefs.Tree, vmid uint32) error {
+	path := Path(vmid)
+	if _, err := tree.Stat(path); err != nil {
 		return nil // there is none, or only root could tell
 	}
-	if err := treefile.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+	if err := tree.Remove(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
@@ -361,8 +335,8 @@ func Forget(tree string, vmid uint32) error {
 // HandOver records that a migration has moved the live volumes of a guest. named are the volumes
 // of its configuration on the new node. What else the copy there has is deleted only if a job kept
 // it up to date, because the live volumes then supersede it. It may be repeated.
-func HandOver(ctx context.Context, tree string, vmid uint32, from, to string, named map[string]bool) error {
-	jobs, _ := ReadJobs(view.Dir(tree)) // without them, nothing is deleted
+func HandOver(ctx context.Context, tree pvefs.Tree, vmid uint32, from, to string, named map[string]bool) error {
+	jobs, _ := ReadJobs(view.Of(tree)) // without them, nothing is deleted
 	_, err := Update(ctx, tree, vmid, func(r *Record) error {
 		if r.Node != from || r.Departure == nil || r.Departure.To != to {
 			return ErrUnchanged

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -12,11 +11,12 @@ import (
 	"etcpve/cfs/format/rules/attachment"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func treeWithRecord(t *testing.T) string {
-	tree := t.TempDir()
-	err := errors.Join(os.Mkdir(filepath.Join(tree, "nodes"), 0o755), inventory.Update(t.Context(), tree, 100, func(*inventory.Record) {}))
+	tree := pvefs.At(t.TempDir())
+	err := errors.Join(os.Mkdir(tree.Path("nodes"), 0o755), inventory.Update(t.Context(), tree, 100, func(*inventory.Record) {}))
 	_, failure := Update(t.Context(), tree, 100, func(r *Record) error {
 		r.Node, r.Departure, r.Takeover = "n1", &Departure{To: "n1"}, &Takeover{From: "n1", To: "n1"}
 		r.Copies["n1"] = Copy{Diverged: true, Disks: map[string]Disk{"scsi0": {Volume: "a"}}}
@@ -30,16 +30,16 @@ func treeWithRecord(t *testing.T) string {
 	if err := errors.Join(err, failure); err != nil {
 		t.Fatal(err)
 	}
-	return tree
+	return tree.Dir()
 }
 
 func TestTheTrashAndARenameUnderstandTheRecord(t *testing.T) {
-	tree := treeWithRecord(t)
+	tree := pvefs.At(treeWithRecord(t))
 	if _, err := attachment.RenameNode(t.Context(), tree, "n1", "web"); err != nil {
 		t.Fatal(err)
 	}
-	text, _ := os.ReadFile(filepath.Join(tree, Path(100)))
-	if r, err := Read(view.Dir(tree), 100); err != nil || r.Node != "web" || strings.Contains(string(text), `"n1"`) {
+	text, _ := os.ReadFile(tree.Path(Path(100)))
+	if r, err := Read(view.Of(tree), 100); err != nil || r.Node != "web" || strings.Contains(string(text), `"n1"`) {
 		t.Errorf("after the rename of n1: %v, %s", err, text)
 	}
 	if got, want := fmt.Sprint(attachment.Copies(text)), "[{n2 b false} {n2 c false} {n2 d false} {n2 e false} {web a true} {web f true}]"; got != want {
@@ -48,11 +48,11 @@ func TestTheTrashAndARenameUnderstandTheRecord(t *testing.T) {
 }
 
 func TestTheRecordOfAnEarlierGuestIsRefused(t *testing.T) {
-	tree := treeWithRecord(t)
+	tree := pvefs.At(treeWithRecord(t))
 	if err := errors.Join(inventory.Forget(t.Context(), tree, 100), inventory.Update(t.Context(), tree, 100, func(*inventory.Record) {})); err != nil {
 		t.Fatal(err)
 	}
-	r, e1 := Read(view.Dir(tree), 100)
+	r, e1 := Read(view.Of(tree), 100)
 	_, e2 := Update(t.Context(), tree, 100, func(*Record) error { return nil })
 	for _, err := range []error{e1, e2} {
 		if err == nil || !strings.Contains(err.Error(), "earlier guest") || len(r.Copies) > 0 {
@@ -71,7 +71,7 @@ func TestAReversedJobNeverDuplicatesAnother(t *testing.T) {
 
 func TestOnlyTheCopyOfAVMHasToBeInSync(t *testing.T) {
 	r, jobs := Record{Node: "n1", Copies: map[string]Copy{"n2": {Time: 5}}}, []Job{{ID: "100-0", Target: "n2", Sync: true}}
-	tree := view.Dir(t.TempDir())
+	tree := view.Of(pvefs.At(t.TempDir()))
 	if vm, container := WhyUnusable(tree, r, layout.QEMU, jobs, "n2", 9), WhyUnusable(tree, r, layout.LXC, jobs, "n2", 9); vm == "" || container != "" {
 		t.Errorf("got %q for a VM and %q for a container, want only the VM's stale copy refused", vm, container)
 	}

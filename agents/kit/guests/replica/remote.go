@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,7 +18,7 @@ import (
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Remote stands for another cluster where a record or a job names a node. No node can have this name.
@@ -35,11 +34,11 @@ const PairSuffix = attachment.PairEnding
 func PairPath(vmid uint32) string { return Path(vmid) + PairSuffix }
 
 // ForgetPair ends the pairing of a guest, so that the next guest with its VMID does not inherit it.
-func ForgetPair(tree string, vmid uint32) error {
-	if _, err := treefile.Stat(filepath.Join(tree, PairPath(vmid))); err != nil {
+func ForgetPair(tree pvefs.Tree, vmid uint32) error {
+	if _, err := tree.Stat(PairPath(vmid)); err != nil {
 		return nil // there is none, or only root could tell
 	}
-	return Store(tree).Remove(PairPath(vmid))
+	return pvefs.IgnoreMissing(tree.Remove(PairPath(vmid)))
 }
 
 // RemoteFile has the jobs that replicate to other clusters, relative to the tree.

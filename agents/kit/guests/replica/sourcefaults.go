@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A SourceFault is what the node of a guest has found wrong with one of its volumes.
@@ -33,7 +33,7 @@ func (c Copy) MarkDiffering(volumes []string) {
 
 // RecordSourceFaults notes faults of a guest's volumes on a node with each of their copies. The fault ""
 // says that a lost volume is back.
-func RecordSourceFaults(ctx context.Context, tree string, vmid uint32, node string, faults map[string]SourceFault) error {
+func RecordSourceFaults(ctx context.Context, tree pvefs.Tree, vmid uint32, node string, faults map[string]SourceFault) error {
 	change := func(r *Record) error {
 		result := ErrUnchanged
 		for _, c := range r.Copies {
@@ -46,7 +46,7 @@ func RecordSourceFaults(ctx context.Context, tree string, vmid uint32, node stri
 		}
 		return result
 	}
-	if r, err := Read(view.Dir(tree), vmid); err != nil || change(&r) != nil {
+	if r, err := Read(view.Of(tree), vmid); err != nil || change(&r) != nil {
 		return nil // a record that cannot be read stops all runs
 	}
 	_, err := Update(ctx, tree, vmid, change)
@@ -55,8 +55,8 @@ func RecordSourceFaults(ctx context.Context, tree string, vmid uint32, node stri
 
 // NoteNewVolume is called before a node creates a volume. If the guest still uses that name, its volume was
 // lost, and the next run must not overwrite the copies. A restore, which locks the guest, may reuse names.
-func NoteNewVolume(ctx context.Context, tree string, vmid uint32, node, volume string) error {
-	v := view.Dir(tree)
+func NoteNewVolume(ctx context.Context, tree pvefs.Tree, vmid uint32, node, volume string) error {
+	v := view.Of(tree)
 	if r, err := Read(v, vmid); err != nil || r.Node != node || len(r.Copies) == 0 {
 		return nil // no run begins while the record cannot be read
 	}
@@ -66,7 +66,7 @@ func NoteNewVolume(ctx context.Context, tree string, vmid uint32, node, volume s
 	}
 	c, _, err := v.Guest(g)
 	if err != nil || c.Main.Has("lock") {
-		return draft.IgnoreMissing(err)
+		return pvefs.IgnoreMissing(err)
 	}
 	if _, isInUse := driveOf(c, c.Main, volume); !isInUse {
 		return nil

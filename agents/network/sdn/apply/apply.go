@@ -8,8 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
-	"path/filepath"
 	"strings"
 	"uuid"
 
@@ -18,7 +16,7 @@ import (
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/sdn/staged"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // ErrLocked refuses a caller who lacks the token of the lock.
@@ -26,13 +24,13 @@ var ErrLocked = errors.New("invalid lock token provided! The SDN configuration i
 
 // WithToken runs a change of the SDN files, unless they are locked with another token. What a
 // zone or VNet that it deletes for good has in other files is deleted too.
-func WithToken(ctx context.Context, tree, token string, change func(context.Context) error) error {
+func WithToken(ctx context.Context, tree pvefs.Tree, token string, change func(context.Context) error) error {
 	return lock.With(ctx, tree, sdn.ClusterLock, func(ctx context.Context) error {
-		held, err := view.Dir(tree).Text(sdn.LockFile)
+		held, err := view.Of(tree).Text(sdn.LockFile)
 		if held = strings.TrimSpace(held); held != "" && subtle.ConstantTimeCompare([]byte(held), []byte(token)) != 1 {
 			return ErrLocked
 		}
-		if err := errors.Join(err, os.MkdirAll(filepath.Join(tree, "sdn"), 0o755)); err != nil {
+		if err := errors.Join(err, tree.MkdirAll("sdn")); err != nil {
 			return err
 		}
 		return removingLeftovers(ctx, tree, change)
@@ -40,9 +38,9 @@ func WithToken(ctx context.Context, tree, token string, change func(context.Cont
 }
 
 // Lock locks the configuration and returns the token that every change needs from then on.
-func Lock(ctx context.Context, tree string, allowPending bool) (token string, err error) {
+func Lock(ctx context.Context, tree pvefs.Tree, allowPending bool) (token string, err error) {
 	err = WithToken(ctx, tree, "", func(context.Context) error {
-		s, err := staged.Read(view.Dir(tree))
+		s, err := staged.Read(view.Of(tree))
 		if err != nil {
 			return err
 		}
@@ -50,7 +48,7 @@ func Lock(ctx context.Context, tree string, allowPending bool) (token string, er
 			return errors.New("configuration has pending changes")
 		}
 		token = uuid.NewV7().String()
-		return draft.Save(filepath.Join(tree, sdn.LockFile), []byte(token), 0o640)
+		return tree.Save(sdn.LockFile, []byte(token))
 	})
 	if errors.Is(err, ErrLocked) {
 		return "", errors.New("could not acquire the SDN lock: the configuration is already locked")
@@ -59,8 +57,8 @@ func Lock(ctx context.Context, tree string, allowPending bool) (token string, er
 }
 
 // Unlock removes the lock, whoever holds it.
-func Unlock(tree string) error {
-	if err := os.Remove(filepath.Join(tree, sdn.LockFile)); !errors.Is(err, fs.ErrNotExist) {
+func Unlock(tree pvefs.Tree) error {
+	if err := tree.Remove(sdn.LockFile); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
@@ -68,8 +66,8 @@ func Unlock(tree string) error {
 
 // Commit replaces the applied configuration by the saved one and returns its version. The version
 // rises even without changes, so that all nodes apply it again. It must run within WithToken.
-func Commit(tree string) (version int, err error) {
-	s, err := readSettled(view.Dir(tree))
+func Commit(tree pvefs.Tree) (version int, err error) {
+	s, err := readSettled(view.Of(tree))
 	if err != nil {
 		return 0, err
 	}
@@ -80,7 +78,7 @@ func Commit(tree string) (version int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	return s.Running.Version + 1, draft.Save(filepath.Join(tree, sdn.RunningFile), content, 0o640)
+	return s.Running.Version + 1, tree.Save(sdn.RunningFile, content)
 }
 
 // readSettled reads the files until two readings agree, because a transaction may commit between two files.

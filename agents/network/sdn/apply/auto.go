@@ -11,18 +11,19 @@ import (
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/sdn/staged"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // NewLoop returns the loop that applies saved changes by itself if datacenter.cfg has
 // "sdn-apply: auto". It runs on every node, and the first one to get the lock does the work.
-func NewLoop(name, tree, node string, log *slog.Logger) *reconcile.Loop {
+func NewLoop(name string, tree pvefs.Tree, node string, log *slog.Logger) *reconcile.Loop {
 	return reconcile.NewLoop(automatic{tree}, reconcile.Options{
 		Name: name, Tree: tree, Node: node, Log: log, Keys: reconcile.OneKey("auto-apply"),
 		Settle: 500 * time.Millisecond, // for an editor that saves a file in several steps
 	})
 }
 
-type automatic struct{ tree string }
+type automatic struct{ tree pvefs.Tree }
 
 // waiting is the saved changes that are not applied.
 type waiting struct {
@@ -73,7 +74,7 @@ func (automatic) Plan(w waiting, _ struct{}) []commit {
 // Apply commits the configuration, unless another node has done so.
 func (a automatic) Apply(ctx context.Context, key string, _ commit) error {
 	err := WithToken(ctx, a.tree, "", func(context.Context) error {
-		w, err := a.Desired(view.Dir(a.tree), key)
+		w, err := a.Desired(view.Of(a.tree), key)
 		if w.isDue {
 			_, err = Commit(a.tree)
 		}

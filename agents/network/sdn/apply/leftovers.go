@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,21 +14,21 @@ import (
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // removingLeftovers runs a change of the SDN files. Then it deletes the ACL entries, places in pools
 // and firewall files of the zones and VNets that are no longer saved nor applied, so that a later
 // one of the same name inherits nothing.
-func removingLeftovers(ctx context.Context, tree string, change func(context.Context) error) error {
-	v := view.Dir(tree)
+func removingLeftovers(ctx context.Context, tree pvefs.Tree, change func(context.Context) error) error {
+	v := view.Of(tree)
 	before, unreadable := readOwners(v)
 	if err := change(ctx); err != nil || unreadable != nil {
 		return err
 	}
 	gone, err := before.goneFrom(v)
 	if err == nil {
-		err = gone.removeLeftovers(draft.WithoutChecks(ctx), tree)
+		err = gone.removeLeftovers(pvefs.WithoutChecks(ctx), tree)
 	}
 	if err != nil {
 		return fmt.Errorf("the change is made, but permissions and firewall files of deleted VNets may be left: %w", err)
@@ -81,19 +80,19 @@ func (o owners) goneFrom(v *view.View) (owners, error) {
 	return o, err
 }
 
-func (o owners) removeLeftovers(ctx context.Context, tree string) error {
+func (o owners) removeLeftovers(ctx context.Context, tree pvefs.Tree) error {
 	for vnet, ownsRules := range o.vnets {
 		if !ownsRules {
 			continue
 		}
-		if err := os.Remove(filepath.Join(tree, "sdn/firewall", vnet+".fw")); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := tree.Remove(filepath.Join("sdn/firewall", vnet+".fw")); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
 	if len(o.aclPaths) == 0 {
 		return nil
 	}
-	return draft.Edit(ctx, filepath.Join(tree, user.File), 0o640, func(content string) (string, error) {
+	return tree.Edit(ctx, user.File, func(content string) (string, error) {
 		d := user.ParseDocument(content)
 		d.Remove("acl", func(r user.Record) bool {
 			path, _ := user.NormalizePath(r.Field(1))

@@ -11,12 +11,13 @@ import (
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // RollBack undoes the saved changes that are not applied, in one transaction. Sections without
 // changes keep their text and comments. It must run within WithToken.
-func RollBack(ctx context.Context, tree, author string) error {
-	v := view.Dir(tree)
+func RollBack(ctx context.Context, tree pvefs.Tree, author string) error {
+	v := view.Of(tree)
 	running, err := sdn.Running(v)
 	if err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Task is the type of the task that applies the configuration, as in Proxmox VE.
@@ -23,7 +24,7 @@ const (
 
 // Tasks returns the handler of Task. A request with a version only waits for the nodes, because
 // the API method has applied the configuration already.
-func Tasks(tree string) map[string]task.Handler {
+func Tasks(tree pvefs.Tree) map[string]task.Handler {
 	return map[string]task.Handler{Task: func(ctx context.Context, r task.Request, log *task.Log) error {
 		version := r.Params["version"]
 		if version == "" {
@@ -63,10 +64,10 @@ func isSilent(node reconcile.Line) bool {
 
 // awaitNodes returns the status of the applied configuration when every online node has
 // reported on it, or after the timeout.
-func awaitNodes(ctx context.Context, tree string) (reconcile.Document, error) {
+func awaitNodes(ctx context.Context, tree pvefs.Tree) (reconcile.Document, error) {
 	timeout := time.After(nodeTimeout)
 	for {
-		content, err := view.Dir(tree).Read(sdn.RunningFile)
+		content, err := view.Of(tree).Read(sdn.RunningFile)
 		status := reconcile.Read(tree, sdn.RunningFile)
 		if err != nil || status.IsOf(content) && !slices.ContainsFunc(nodeLines(status), isSilent) {
 			return status, err

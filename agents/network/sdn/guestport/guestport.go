@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/network/sdn/status"
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A start waits this long for the SDN agent to create a VNet, as it has to after a boot or an apply.
@@ -21,11 +22,12 @@ const bridgeTimeout, bridgePoll = 30 * time.Second, 100 * time.Millisecond
 // Ports are the bridges and VNets of a node.
 type Ports struct {
 	bridgeport.Bridges
-	tree, node string
+	tree pvefs.Tree
+	node string
 }
 
 // New returns those of the local node.
-func New(tree, node string) Ports { return Ports{bridgeport.New(), tree, node} }
+func New(tree pvefs.Tree, node string) Ports { return Ports{bridgeport.New(), tree, node} }
 
 // Plug admits a port and connects it.
 func (ports Ports) Plug(ctx context.Context, p bridgeport.Port) error {
@@ -52,7 +54,7 @@ func (ports Ports) admit(p bridgeport.Port, awaitBridge func(vnet string) error)
 	if p.Bridge == "" {
 		return p, nil
 	}
-	tree := view.Dir(ports.tree)
+	tree := view.Of(ports.tree)
 	c, err := sdn.Running(tree)
 	if err != nil {
 		if strings.HasPrefix(p.Bridge, "vmbr") { // a damaged file must not stop the guests on the node's own bridges

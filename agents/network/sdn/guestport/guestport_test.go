@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/network/bridgeport"
 	"etcpve/agents/network/sdn/status"
 	"etcpve/cfs/format/sdn"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/mounted"
 )
 
@@ -20,12 +21,12 @@ const running = `{"zones":{"ids":{"z1":{"type":"vlan","bridge-disable-mac-learni
 	"vnets":{"ids":{"lo":{"type":"vnet","zone":"z1","isolate-ports":1},"absent":{"type":"vnet","zone":"z1"}}}}`
 
 func TestAStartWaitsForTheAgentsReport(t *testing.T) {
-	tree := mounted.Node(t, "n1")
+	tree := pvefs.At(mounted.Node(t, "n1"))
 	for path, text := range map[string]string{
 		sdn.RunningFile: running, sdn.VNetsFile: "vnet: saved\n\tzone z1\n",
 		"nodes/n1/lxc/100.conf": "", "nodes/n2/qemu-server/200.conf": "",
 	} {
-		path = filepath.Join(tree, path)
+		path = tree.Path(path)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o644)); err != nil {
 			t.Fatal(err)
 		}

@@ -19,6 +19,7 @@ import (
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Options say where the agent works.
@@ -86,7 +87,7 @@ func (a *Agent) Run(ctx context.Context) error {
 }
 
 func (a *Agent) keys(context.Context) ([]string, error) {
-	zones, _ := ReadZones(view.Dir(a.Tree)) // statusKey reports the error
+	zones, _ := ReadZones(view.Of(a.Tree)) // statusKey reports the error
 	return slices.AppendSeq([]string{statusKey}, maps.Keys(zones.byName)), nil
 }
 
@@ -132,9 +133,9 @@ func (a *Agent) Observe(_ context.Context, _ string, d Desired) (Observed, error
 	return o, err
 }
 
-func observe(tree, node string, guests map[uint32]Guest) (o Observed, err error) {
+func observe(tree pvefs.Tree, node string, guests map[uint32]Guest) (o Observed, err error) {
 	o = Observed{elsewhere: map[uint32]bool{}, inUse: map[uint32]string{}, running: map[uint32]bool{}, expired: map[zoneIP]bool{}, trashed: map[zoneIP]bool{}}
-	v := view.Dir(tree)
+	v := view.Of(tree)
 	if o.content, err = v.Read(sdn.AddressesFile); errors.Is(err, fs.ErrNotExist) {
 		return o, nil
 	}
@@ -289,7 +290,7 @@ func (a *Agent) Report(key string, d Desired, o Observed, err error) (r reconcil
 // RegisterSubnets registers the subnets and gateways of a zone at once, for a caller who has just
 // saved them. The agents would do the same a moment later.
 func (r Registry) RegisterSubnets(ctx context.Context, zone string) error {
-	zones, e1 := ReadZones(view.Dir(r.Tree))
+	zones, e1 := ReadZones(view.Of(r.Tree))
 	o, e2 := observe(r.Tree, "", nil) // all guests are on other nodes
 	if err := errors.Join(e1, e2); err != nil {
 		return err

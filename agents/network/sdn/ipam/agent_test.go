@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -18,7 +17,7 @@ import (
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/await"
 	"etcpve/plugins/dns/powerdns"
 	"etcpve/plugins/ipam/netbox"
@@ -33,7 +32,7 @@ type cluster struct {
 
 // newCluster makes no mount, which would refuse the invalid files of the recorded cases.
 func newCluster(t *testing.T, files map[string]string) *cluster {
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	c := &cluster{t, ipam.Registry{Tree: tree, Plugins: ipam.Plugins{
 		IPAMs: map[string]func(sdn.Server) ipam.Backend{
 			"netbox":  func(s sdn.Server) ipam.Backend { return netbox.New(tree, s) },
@@ -42,7 +41,7 @@ func newCluster(t *testing.T, files map[string]string) *cluster {
 		DNS: map[string]func(sdn.Server) ipam.NameServer{"powerdns": func(s sdn.Server) ipam.NameServer { return powerdns.New(tree, s) }},
 	}}}
 	for _, dir := range []string{"nodes/n1/lxc", "nodes/n2/lxc", "nodes/n1/qemu-server", "sdn", ".status/sdn", holding.Dir} {
-		c.must(os.MkdirAll(filepath.Join(tree, dir), 0o755))
+		c.must(os.MkdirAll(tree.Path(dir), 0o755))
 	}
 	for path, content := range files {
 		c.put(path, content)
@@ -59,10 +58,10 @@ func (c *cluster) must(err error) {
 
 func (c *cluster) put(path, content string) {
 	c.Helper()
-	c.must(draft.Save(filepath.Join(c.Tree, path), []byte(content), 0o640))
+	c.must(c.Tree.Save(path, []byte(content)))
 }
 
-func (c *cluster) remove(path string) { c.must(os.Remove(filepath.Join(c.Tree, path))) }
+func (c *cluster) remove(path string) { c.must(os.Remove(c.Tree.Path(path))) }
 
 func (c *cluster) apply() {
 	c.Helper()
@@ -146,7 +145,7 @@ func TestAddressesFollowTheGuests(t *testing.T) {
 	c.remove("nodes/n1/lxc/103.conf")
 
 	// A migration, another VMID and name, and a wider subnet all keep the address.
-	c.must(os.Rename(c.Tree+"/nodes/n1/lxc/100.conf", c.Tree+"/nodes/n2/lxc/100.conf"))
+	c.must(os.Rename(c.Tree.Path("nodes/n1/lxc/100.conf"), c.Tree.Path("nodes/n2/lxc/100.conf")))
 	c.put("nodes/n1/lxc/104.conf", container("sql", 3, ""))
 	c.remove("nodes/n1/lxc/102.conf")
 	c.put(holding.Path(101), string(holding.Record{Node: "n1", State: holding.Running}.Format(nil)))
@@ -196,7 +195,7 @@ func TestAddressesOfProxmoxVEAreKept(t *testing.T) {
 	c.put("nodes/n1/lxc/101.conf", container("db", 2, ""))
 	c.runAgent("n1")
 	c.await(c.status, "applied[] []")
-	if got, _ := os.ReadFile(filepath.Join(c.Tree, sdn.AddressesFile)); string(got) != state {
+	if got, _ := os.ReadFile(c.Tree.Path(sdn.AddressesFile)); string(got) != state {
 		t.Errorf("got %s, want the file unchanged", got)
 	}
 }
@@ -209,7 +208,7 @@ func TestTheAddressOfARunningGuestGoesToNoOther(t *testing.T) {
 	c.put(holding.Path(100), string(holding.Record{Node: "n1", State: holding.Running}.Format(nil)))
 	c.runAgent("n1")
 	c.await(c.addresses, "10.0.0.1=gateway 10.0.0.2=100/web")
-	zones, err := ipam.ReadZones(view.Dir(c.Tree))
+	zones, err := ipam.ReadZones(view.Of(c.Tree))
 	c.must(err)
 	move := func(from, to string) {
 		stored, err := c.Read()

@@ -16,6 +16,7 @@ import (
 	"etcpve/agents/kit/proxy"
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/secret"
+	"etcpve/cfs/layout/pvefs"
 )
 
 const (
@@ -36,7 +37,7 @@ type Client struct {
 
 // NewClient returns a client that uses the proxy of datacenter.cfg and the server's fingerprint.
 // It authenticates with a header whose value is the scheme, if there is one, and the secret.
-func NewClient(tree string, server sdn.Server, header, scheme, secret string) *Client {
+func NewClient(tree pvefs.Tree, server sdn.Server, header, scheme, secret string) *Client {
 	transport := proxy.Transport(tree)
 	transport.TLSClientConfig = endpoint.Trust(server.Get("fingerprint"))
 	keepSecretHere := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }

@@ -20,7 +20,7 @@ func (r Registry) withFormer(z Zone, stored *sdn.Addresses, c Replacement) (all 
 	}
 	var user uint32
 	if n, _ := z.NetworkOf(c.Old.IP); n.VNet != "" && c.Old.MAC != "" && !c.Old.IsFormer {
-		if user, err = runningUser(view.Dir(r.Tree), c.Old, n.VNet); err != nil {
+		if user, err = runningUser(view.Of(r.Tree), c.Old, n.VNet); err != nil {
 			return nil, err
 		}
 	}

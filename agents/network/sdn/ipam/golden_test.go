@@ -18,6 +18,7 @@ import (
 	"etcpve/agents/network/sdn/ipam"
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/golden"
 	"etcpve/plugins/dns/powerdns"
 	"etcpve/plugins/ipam/netbox"
@@ -99,14 +100,14 @@ func TestGoldenSubnets(t *testing.T) {
 					running = strings.Replace(running, `"simple"`, `"simple", "dns": "broken", "dnszone": "example.test"`, 1)
 				}
 				c.put(sdn.RunningFile, running)
-				zones, err := ipam.ReadZones(view.Dir(c.Tree))
+				zones, err := ipam.ReadZones(view.Of(c.Tree))
 				c.must(err)
 				z := zones.Zone(want.Zone)
 				if err := c.doSubnetStep(z, want.ID, s); (err == nil) != (s.Error == "") || err != nil && !strings.Contains(err.Error(), s.Error) {
 					t.Errorf("%s, step %d: got %v, want %q", dir.Name(), i, err, s.Error)
 				}
 				var got any
-				content, _ := os.ReadFile(filepath.Join(c.Tree, sdn.AddressesFile))
+				content, _ := os.ReadFile(c.Tree.Path(sdn.AddressesFile))
 				if _ = json.Unmarshal(content, &got); !reflect.DeepEqual(got, s.DB) {
 					t.Errorf("%s, step %d: got %v, want %v", dir.Name(), i, got, s.DB)
 				}
@@ -176,7 +177,7 @@ func TestGoldenIPAMs(t *testing.T) {
 				return object{"success": true, "data": found, "results": found}
 			}}
 			server := goldenServer(t, "ipams/"+c.Plugin+"/ipam_config.json", c.Plugin)
-			nb, php := netbox.New(t.TempDir(), server), phpipam.New(t.TempDir(), server)
+			nb, php := netbox.New(pvefs.At(t.TempDir()), server), phpipam.New(pvefs.At(t.TempDir()), server)
 			nb.HTTP.Transport, php.HTTP.Transport = rec, rec
 			backend, record := map[string]ipam.Backend{"netbox": nb, "phpipam": php}[c.Plugin], c.Arguments.Record
 			if record.Gateway = c.Arguments.IsGateway; c.Operation == "update_ip" {
@@ -215,7 +216,7 @@ func TestGoldenDNS(t *testing.T) {
 				}
 				return object{"rrsets": []object{{"name": name.Host + ".", "type": map[bool]string{true: "A", false: "AAAA"}[c.IP.Is4()], "records": records}}}
 			}}
-			server := powerdns.New(t.TempDir(), goldenServer(t, "dns/powerdns/dns_config.json", "powerdns"))
+			server := powerdns.New(pvefs.At(t.TempDir()), goldenServer(t, "dns/powerdns/dns_config.json", "powerdns"))
 			server.HTTP.Transport = rec
 			var err error
 			switch c.Operation[:3] {

@@ -5,20 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"slices"
 
 	"etcpve/agents/kit/lock"
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Registry changes the addresses of a tree. An address is stored only after the external
 // servers have it, and removed only after they have dropped it, so a change can be repeated.
 type Registry struct {
-	Tree    string
+	Tree    pvefs.Tree
 	Plugins Plugins
 }
 
@@ -40,14 +39,13 @@ type Replacement struct {
 }
 
 // Read returns the stored addresses.
-func (r Registry) Read() (*sdn.Addresses, error) { return sdn.ReadAddresses(view.Dir(r.Tree)) }
+func (r Registry) Read() (*sdn.Addresses, error) { return sdn.ReadAddresses(view.Of(r.Tree)) }
 
 func (r Registry) edit(ctx context.Context, change func(*sdn.Addresses) error) error {
-	path := filepath.Join(r.Tree, sdn.AddressesFile)
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+	if err := r.Tree.MkdirAll(filepath.Dir(sdn.AddressesFile)); err != nil {
 		return err
 	}
-	return draft.Edit(ctx, path, 0o640, func(content []byte) ([]byte, error) {
+	return r.Tree.Edit(ctx, sdn.AddressesFile, func(content []byte) ([]byte, error) {
 		stored, err := sdn.ParseAddresses(string(content))
 		if err == nil {
 			err = change(stored)

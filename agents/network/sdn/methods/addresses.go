@@ -66,7 +66,7 @@ func (d domain) withAddress(do func(context.Context, addressCall) error) func(co
 		if zone := c.Values["zone"]; zone != "" && zone != v.Zone { // the privileges were checked on that zone
 			return method.BadParameter(map[string]string{"zone": "the VNet belongs to another zone"})
 		}
-		zones, e1 := ipam.ReadZones(view.Dir(d.Tree))
+		zones, e1 := ipam.ReadZones(view.Of(d.Tree))
 		stored, e2 := d.registry().Read()
 		ip, e3 := netip.ParseAddr(c.Values["ip"])
 		if err := errors.Join(e1, e2, e3); err != nil {
@@ -148,7 +148,7 @@ func (d domain) releaseAddress(ctx context.Context, c addressCall) error {
 }
 
 func (d domain) listAddresses(_ context.Context, c *method.Call) (any, error) {
-	v := view.Dir(d.Tree)
+	v := view.Of(d.Tree)
 	backends, e1 := sdn.IPAMs(v)
 	zones, e2 := ipam.ReadZones(v)
 	stored, e3 := d.registry().Read()

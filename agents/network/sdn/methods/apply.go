@@ -76,7 +76,7 @@ func (d domain) dryRun(_ context.Context, c *method.Call) (any, error) {
 		return nil, method.ErrElsewhere
 	}
 	running, saved, e1 := d.configs()
-	members, e2 := probe.Members(view.Dir(d.Tree))
+	members, e2 := probe.Members(view.Of(d.Tree))
 	host, e3 := probe.Host(d.Node, members)
 	if err := errors.Join(e1, e2, e3); err != nil {
 		return nil, err
@@ -90,7 +90,7 @@ func (d domain) dryRun(_ context.Context, c *method.Call) (any, error) {
 }
 
 func (d domain) configs() (running, saved *sdn.Config, err error) {
-	v := view.Dir(d.Tree)
+	v := view.Of(d.Tree)
 	running, e1 := sdn.Running(v)
 	saved, e2 := sdn.Saved(v)
 	return running, saved, errors.Join(e1, e2)

@@ -3,7 +3,6 @@ package methods
 import (
 	"context"
 	"errors"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -11,7 +10,6 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/section"
-	"etcpve/cfs/layout/draft"
 )
 
 // Fabrics and their nodes are sections of one file, with the types PROTOCOL_fabric and PROTOCOL_node.
@@ -142,7 +140,7 @@ func (d domain) listFabricsAndNodes(_ context.Context, c *method.Call) (any, err
 
 func (d domain) deleteFabric(ctx context.Context, c *method.Call) error {
 	id := c.Values["id"]
-	return draft.Edit(ctx, filepath.Join(d.Tree, sdn.FabricsFile), 0o640, func(content string) (string, error) {
+	return d.Tree.Edit(ctx, sdn.FabricsFile, func(content string) (string, error) {
 		file := section.ParseDocument(content, "")
 		if _, exists := file.Section(id); !exists {
 			return "", d.fabrics().missing(id)

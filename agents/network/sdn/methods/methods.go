@@ -8,13 +8,15 @@ import (
 	"etcpve/agents/network/sdn/ipam"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/sdn"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Options say where the methods work.
 type Options struct {
-	Tree, Node string
-	Logs       string // of this node's tasks
-	Plugins    ipam.Plugins
+	Tree    pvefs.Tree
+	Node    string
+	Logs    string // of this node's tasks
+	Plugins ipam.Plugins
 }
 
 type domain struct{ Options }

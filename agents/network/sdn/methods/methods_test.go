@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net/url"
 	"os"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -75,7 +74,7 @@ type api struct {
 func serve(t *testing.T, acl string) api {
 	tree := resttest.In(t, mounted.Dir(t, "n1"))
 	tree.Put("user.cfg", tree.Read("user.cfg")+acl)
-	return api{tree, tree.Serve(methods.Table(methods.Options{Tree: tree.Dir, Node: "n1"}))}
+	return api{tree, tree.Serve(methods.Table(methods.Options{Tree: tree.Mount, Node: "n1"}))}
 }
 
 // call asks as root, and returns the data and the message of the response.
@@ -106,7 +105,7 @@ func (a api) wantData(path, want string) {
 
 func (a api) commit() {
 	a.Helper()
-	_, err := apply.Commit(a.Dir)
+	_, err := apply.Commit(a.Mount)
 	a.Must(err)
 }
 
@@ -277,13 +276,13 @@ func TestPermissionsAndRulesGoWithTheirVNet(t *testing.T) {
 	a.commit()
 	want := func(when, acl string, hasRules bool) {
 		t.Helper()
-		_, missing := os.Stat(filepath.Join(a.Dir, "sdn/firewall/v1.fw"))
+		_, missing := os.Stat(a.Mount.Path("sdn/firewall/v1.fw"))
 		if got := a.Read("user.cfg"); !strings.HasSuffix(got, acl) || (missing == nil) != hasRules {
 			t.Errorf("%s: got %v and\n%s\nwant the firewall file: %v, and at the end\n%s", when, missing, got, hasRules, acl)
 		}
 	}
 	commit := func() {
-		a.Must(apply.WithToken(t.Context(), a.Dir, "", func(context.Context) error { a.commit(); return nil }))
+		a.Must(apply.WithToken(t.Context(), a.Mount, "", func(context.Context) error { a.commit(); return nil }))
 	}
 	a.call("DELETE", "/vnets/v1", nil)
 	want("the deletion is pending", pool+other+ofZone+ofVNet, true)
@@ -312,11 +311,11 @@ func (a api) doVNetStep(s vnetStep) string {
 	}
 	a.commit()
 	a.Put(fmt.Sprintf("nodes/n1/qemu-server/%d.conf", s.VMID), fmt.Sprintf("name: %s\nnet0: virtio=%s,bridge=%s\n", s.Hostname, s.MAC, s.VNet))
-	agent := ipam.NewAgent(ipam.Options{Registry: ipam.Registry{Tree: a.Dir}, Node: "n1", Log: slog.New(slog.DiscardHandler)})
-	saved, err := sdn.Saved(view.Dir(a.Dir))
+	agent := ipam.NewAgent(ipam.Options{Registry: ipam.Registry{Tree: a.Mount}, Node: "n1", Log: slog.New(slog.DiscardHandler)})
+	saved, err := sdn.Saved(view.Of(a.Mount))
 	a.Must(err)
 	zone := saved.Zones[0].ID
-	desired, err := agent.Desired(view.Dir(a.Dir), zone)
+	desired, err := agent.Desired(view.Of(a.Mount), zone)
 	a.Must(err)
 	observed, err := agent.Observe(a.Context(), zone, desired)
 	a.Must(err)
@@ -340,8 +339,8 @@ func TestGoldenVNets(t *testing.T) {
 	a := serve(t, "")
 	for _, c := range cases {
 		golden.Case(t, "sdn", c.Name, func(t *testing.T) {
-			a.Must(os.RemoveAll(filepath.Join(a.Dir, "sdn")))
-			a.Must(os.RemoveAll(filepath.Join(a.Dir, "nodes/n1/qemu-server")))
+			a.Must(os.RemoveAll(a.Mount.Path("sdn")))
+			a.Must(os.RemoveAll(a.Mount.Path("nodes/n1/qemu-server")))
 			mac := "none"
 			for _, s := range c.Steps {
 				if got := a.doVNetStep(s); (got == "") != (s.Error == "") || !strings.Contains(got, s.Error) {

@@ -18,7 +18,7 @@ import (
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // objects are the sections of one SDN file.
@@ -52,7 +52,7 @@ type object struct {
 
 // read returns the objects as the parameters pending and running ask, sorted by ID.
 func (o objects) read(c *method.Call) ([]object, error) {
-	v := view.Dir(o.Tree)
+	v := view.Of(o.Tree)
 	content, err := v.Text(o.File)
 	if err != nil {
 		return nil, err
@@ -180,7 +180,7 @@ func (d domain) locked(edit change) func(context.Context, *method.Call) (any, er
 			own.Values["delete"] = strings.Join(deleted, ",")
 		}
 		err := apply.WithToken(ctx, d.Tree, c.Values["lock-token"], func(ctx context.Context) error {
-			return edit(draft.WithCheck(ctx, checkSyntax), &own)
+			return edit(pvefs.WithCheck(ctx, checkSyntax), &own)
 		})
 		if refused, ok := errors.AsType[*refs.RefusedError](err); ok && c.Has(refused.Problems[0].Key) && !strings.HasSuffix(refused.Problems[0].Message, "is still in use") {
 			return method.BadParameter(map[string]string{refused.Problems[0].Key: refused.Problems[0].Message})
@@ -190,8 +190,7 @@ func (d domain) locked(edit change) func(context.Context, *method.Call) (any, er
 }
 
 // checkSyntax finds what the mount would refuse, so that the error can name the parameter.
-func checkSyntax(path string, before, after []byte) error {
-	path = path[strings.LastIndex(path, "sdn/"):]
+func checkSyntax(_ pvefs.Tree, path string, before, after []byte) error {
 	refused, _ := format.Check(path, after)
 	if refused, _ = format.StockOf(path, string(before)).Excuse(refused); refused != nil {
 		return &refs.RefusedError{Problems: refused}

@@ -152,7 +152,7 @@ func (d domain) deleteSubnet(ctx context.Context, c *method.Call) error {
 
 // isAbandoned reports whether a guest's address is about to be released, because its device is gone.
 func (d domain) isAbandoned(a sdn.Address, vnet string) bool {
-	v := view.Dir(d.Tree)
+	v := view.Of(d.Tree)
 	g, exists, err := v.Locate(a.VMID)
 	if err != nil || !exists {
 		return err == nil && a.VMID != 0

@@ -97,7 +97,7 @@ var usualBridgeName = lazyregexp.New(`^(vmbr|bond)\d+$`)
 
 // isHostInterface reports whether a name is, or may well be, that of an interface of some node.
 func (d domain) isHostInterface(name string) (bool, error) {
-	v := view.Dir(d.Tree)
+	v := view.Of(d.Tree)
 	nodes, err := v.List("nodes")
 	for _, node := range nodes {
 		content, e := v.Text("nodes/" + node + "/interfaces")
@@ -110,7 +110,7 @@ func (d domain) isHostInterface(name string) (bool, error) {
 }
 
 func (d domain) deleteVNet(ctx context.Context, c *method.Call) error {
-	saved, err := sdn.Saved(view.Dir(d.Tree))
+	saved, err := sdn.Saved(view.Of(d.Tree))
 	if err != nil {
 		return err
 	}

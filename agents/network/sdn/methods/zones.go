@@ -32,7 +32,7 @@ func (d domain) zoneMethods() []method.Method {
 // newly writes to, or writes to in another domain. The zone's guests use that server's credentials.
 func (d domain) guardServers(edit change) change {
 	return func(ctx context.Context, c *method.Call) error {
-		saved, err := sdn.Saved(view.Dir(d.Tree))
+		saved, err := sdn.Saved(view.Of(d.Tree))
 		if err != nil {
 			return err
 		}
@@ -57,7 +57,7 @@ func (d domain) guardServers(edit change) change {
 }
 
 func (d domain) deleteZone(ctx context.Context, c *method.Call) error {
-	saved, err := sdn.Saved(view.Dir(d.Tree))
+	saved, err := sdn.Saved(view.Of(d.Tree))
 	if err != nil {
 		return err
 	}

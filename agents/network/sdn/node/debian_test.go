@@ -16,6 +16,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/network/links"
 	"etcpve/agents/network/sdn/frr"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/debiankernel"
 	"etcpve/fixtures/long"
 )
@@ -73,7 +74,7 @@ func waitFor(t *testing.T, script, want string) {
 // runAgent is the process of one node.
 func runAgent(t *testing.T, name string) {
 	dir := "/run/" + name
-	a := New(Options{Tree: dir + "/tree", Node: name, RunDir: dir + "/sdn", StateDir: dir + "/state", Links: &links.Engine{Owner: links.SDN, Dir: dir + "/links"},
+	a := New(Options{Tree: pvefs.At(dir + "/tree"), Node: name, RunDir: dir + "/sdn", StateDir: dir + "/state", Links: &links.Engine{Owner: links.SDN, Dir: dir + "/links"},
 		FRR: frr.Suite{Dir: dir + "/sdn/frr", Runner: host.System{}}, Log: slog.New(slog.NewTextHandler(os.Stderr, nil))})
 	t.Fatal(a.Run(context.Background()))
 }

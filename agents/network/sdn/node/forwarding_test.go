@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"testing"
 
 	"etcpve/agents/firewall"
@@ -18,7 +17,7 @@ import (
 	"etcpve/cfs/format/inherited"
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 const (
@@ -52,13 +51,13 @@ func newRouter(t *testing.T) router {
 	shell(t, twoNetworks)
 	dir := t.TempDir()
 	shell(t, fmt.Sprintf("mkdir -p %s/tree/sdn %[1]s/tree/priv %[1]s/tree/nodes/n1", dir))
-	return router{t, New(Options{Tree: dir + "/tree", Node: "n1", RunDir: dir + "/sdn", StateDir: dir + "/state", Links: &links.Engine{Owner: links.SDN, Dir: dir + "/links"},
+	return router{t, New(Options{Tree: pvefs.At(dir + "/tree"), Node: "n1", RunDir: dir + "/sdn", StateDir: dir + "/state", Links: &links.Engine{Owner: links.SDN, Dir: dir + "/links"},
 		FRR: frr.Suite{Dir: dir + "/frr", Runner: host.System{}}, Log: slog.New(slog.NewTextHandler(os.Stderr, nil))})}
 }
 
 func (r router) save(path, content string) {
 	r.Helper()
-	if err := draft.Save(filepath.Join(r.agent.Tree, path), []byte(content), 0o644); err != nil {
+	if err := r.agent.Tree.Save(path, []byte(content)); err != nil {
 		r.Fatal(err)
 	}
 	r.converge()
@@ -69,7 +68,7 @@ func (r router) converge() {
 	r.Helper()
 	var plan []Action
 	for range 6 {
-		d, err := r.agent.Desired(view.Dir(r.agent.Tree), key)
+		d, err := r.agent.Desired(view.Of(r.agent.Tree), key)
 		r.must(err)
 		o, err := r.agent.Observe(r.Context(), key, d)
 		r.must(err)

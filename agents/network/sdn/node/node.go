@@ -23,18 +23,20 @@ import (
 	"etcpve/agents/network/sdn/probe"
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Options say where the agent works.
 type Options struct {
-	Tree, Node string
-	RunDir     string // for what lasts until the node is booted; everybody must be able to enter it
-	StateDir   string // for the last good configuration, which survives a reboot
-	Reach      reach.Options
-	Guard      reach.Guard // calls RunGuard; without it, only a running agent rolls back
-	Links      *links.Engine
-	FRR        frr.Suite
-	Log        *slog.Logger
+	Tree     pvefs.Tree
+	Node     string
+	RunDir   string // for what lasts until the node is booted; everybody must be able to enter it
+	StateDir string // for the last good configuration, which survives a reboot
+	Reach    reach.Options
+	Guard    reach.Guard // calls RunGuard; without it, only a running agent rolls back
+	Links    *links.Engine
+	FRR      frr.Suite
+	Log      *slog.Logger
 }
 
 // key is the agent's only one.

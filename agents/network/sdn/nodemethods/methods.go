@@ -13,6 +13,7 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/sdn"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // localZone is the name under which permissions and lists have the node's own bridges.
@@ -20,13 +21,16 @@ const localZone = "localnetwork"
 
 // A Domain answers for one node.
 type Domain struct {
-	tree, node string
-	view       *view.View
-	frr        frr.Suite
+	tree pvefs.Tree
+	node string
+	view *view.View
+	frr  frr.Suite
 }
 
 // New returns the domain of the local node.
-func New(tree, node string, suite frr.Suite) Domain { return Domain{tree, node, view.Dir(tree), suite} }
+func New(tree pvefs.Tree, node string, suite frr.Suite) Domain {
+	return Domain{tree, node, view.Of(tree), suite}
+}
 
 // Table returns the methods.
 func (d Domain) Table() []method.Method {

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -16,6 +15,7 @@ import (
 	"etcpve/agents/network/sdn/status"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/sdn"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/mounted"
 )
 
@@ -36,9 +36,9 @@ func (a auditor) CheckAny(c method.Caller, path string, privileges ...string) er
 func TestAUserSeesOnlyTheirZone(t *testing.T) {
 	const running = `{"zones":{"ids":{"mine":{"type":"simple"},"other":{"type":"simple"}}},
 		"vnets":{"ids":{"aa":{"type":"vnet","zone":"mine"},"bb":{"type":"vnet","zone":"mine"},"cc":{"type":"vnet","zone":"other"}}}}`
-	tree := mounted.Node(t, "n1")
+	tree := pvefs.At(mounted.Node(t, "n1"))
 	failed := status.State{Name: status.Error, Reason: "no bridge"}
-	err := errors.Join(os.WriteFile(filepath.Join(tree, sdn.RunningFile), []byte(running), 0o644),
+	err := errors.Join(os.WriteFile(tree.Path(sdn.RunningFile), []byte(running), 0o644),
 		reconcile.Publisher{Tree: tree, Node: "n1"}.Publish(reconcile.Report{Path: sdn.RunningFile, Content: []byte(running), PerNode: true,
 			Lines: []reconcile.Line{status.State{Name: status.Error}.Line("zone mine"), failed.Line("vnet bb")}}, nil))
 	if err != nil {
@@ -70,7 +70,7 @@ func TestAUserSeesOnlyTheirZone(t *testing.T) {
 	if got, want := show(d.VNets(call())), `[{"active":1,"iface":"aa","type":"vnet"},{"active":1,"iface":"bb","type":"vnet"}]`; got != want {
 		t.Errorf("got the interfaces %s, want %s", got, want)
 	}
-	if err := os.WriteFile(filepath.Join(tree, "user.cfg"), []byte("pool:web::::vnet/other/cc/5:\n"), 0o644); err != nil {
+	if err := os.WriteFile(tree.Path("user.cfg"), []byte("pool:web::::vnet/other/cc/5:\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if got, want := show(d.VNets(&method.Call{Rights: auditor("/sdn/zones/other/cc/5")})), `[{"active":1,"iface":"cc","type":"vnet"}]`; got != want {

@@ -3,13 +3,12 @@
 package status
 
 import (
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/sdn"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // The states of a zone or VNet on a node, as the API calls them.
@@ -37,13 +36,13 @@ type Node struct {
 }
 
 // Read returns the report of a node.
-func Read(tree, node string) Node {
-	applied, _ := os.ReadFile(filepath.Join(tree, sdn.RunningFile)) // no report is about a file that cannot be read
+func Read(tree pvefs.Tree, node string) Node {
+	applied, _ := tree.ReadFile(sdn.RunningFile) // no report is about a file that cannot be read
 	return ReadFor(tree, node, applied)
 }
 
 // ReadFor is Read for a caller that has the applied configuration.
-func ReadFor(tree, node string, applied []byte) Node {
+func ReadFor(tree pvefs.Tree, node string, applied []byte) Node {
 	d := reconcile.Read(tree, "nodes/"+node+"/"+sdn.RunningFile)
 	return Node{IsStopped: d.State == reconcile.Unknown, document: d, isCurrent: d.IsOf(applied)}
 }

@@ -9,7 +9,6 @@ import (
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
 )
 
 // list returns the VMs of this round as they are configured. Where one runs, its
@@ -17,7 +16,7 @@ import (
 func (m *Meter) list() (vms []VM, err error) {
 	vmids, all := m.Rota.Next()
 	if all {
-		vmids, err = guestkit.Filed(filepath.Join(m.Tree, m.Dir), ".conf")
+		vmids, err = guestkit.Filed(m.Tree.Path(m.Dir), ".conf")
 	}
 	if m.configs.Parse == nil {
 		m.configs.Parse = func(path string, content []byte) cmdline.Config {
@@ -26,11 +25,11 @@ func (m *Meter) list() (vms []VM, err error) {
 		}
 	}
 	for _, vmid := range vmids {
-		path := filepath.Join(m.Tree, m.Dir, fmt.Sprint(vmid, ".conf"))
-		config, err := m.configs.Read(path)
+		path := filepath.Join(m.Dir, fmt.Sprint(vmid, ".conf"))
+		config, err := m.configs.Read(m.Tree, path)
 		if config["use"] != "" { // its profile may have changed
 			var content []byte
-			content, err = treefile.ReadFile(path)
+			content, err = m.Tree.ReadFile(path)
 			config = m.Parse(vmid, string(content))
 		}
 		if err != nil {

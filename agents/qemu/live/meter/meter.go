@@ -18,7 +18,7 @@ import (
 	"etcpve/agents/kit/reading"
 	"etcpve/agents/kit/sample"
 	"etcpve/agents/qemu/machine/cmdline"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Interval is how often every VM is measured.
@@ -55,12 +55,13 @@ type VMs interface {
 // A Meter measures the VMs of one node. It is for one goroutine.
 type Meter struct {
 	VMs
-	Tree, Dir string // where the configurations are: Dir below Tree
-	Node      string
-	Rota      sample.Rota
-	Log       *slog.Logger
-	Sys       string                      // default /sys
-	Memory    func() (host.Memory, error) // of the node; default /proc's
+	Tree   pvefs.Tree
+	Dir    string // where the configurations are: Dir below Tree
+	Node   string
+	Rota   sample.Rota
+	Log    *slog.Logger
+	Sys    string                      // default /sys
+	Memory func() (host.Memory, error) // of the node; default /proc's
 
 	configs reading.Files[cmdline.Config]
 	usage   map[uint32]spent // at the last look
@@ -166,7 +167,7 @@ func (m *Meter) goal() (int64, error) {
 // target reads how full the node's memory is to be, from the node's own
 // configuration.
 func (m *Meter) target() int64 {
-	text, err := treefile.ReadFile(filepath.Join(m.Tree, "nodes", m.Node, "config"))
+	text, err := m.Tree.ReadFile(filepath.Join("nodes", m.Node, "config"))
 	if err != nil {
 		return target
 	}

@@ -15,13 +15,14 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/machine/cmdline"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A rack is a node with VMs whose QEMUs answer from a table; their processes
 // are the test's own.
 type rack struct {
 	testing.TB
-	tree    string
+	tree    pvefs.Tree
 	running map[uint32]cmdline.Config
 
 	mu      sync.Mutex
@@ -67,7 +68,7 @@ func (r *rack) Ask(_ context.Context, vmid uint32, command string, args, result 
 
 func (r *rack) write(name, content string) {
 	r.Helper()
-	path := filepath.Join(r.tree, name)
+	path := r.tree.Path(name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		r.Fatal(err)
 	}
@@ -77,7 +78,7 @@ func (r *rack) write(name, content string) {
 }
 
 func newRack(t testing.TB) (*rack, *Meter) {
-	r := &rack{TB: t, tree: t.TempDir(), running: map[uint32]cmdline.Config{}, answers: map[string]string{}}
+	r := &rack{TB: t, tree: pvefs.At(t.TempDir()), running: map[uint32]cmdline.Config{}, answers: map[string]string{}}
 	r.write(".rrd", "")
 	m := &Meter{VMs: r, Tree: r.tree, Dir: "vms", Node: "n1", Sys: t.TempDir(), Log: slog.New(slog.DiscardHandler),
 		Memory: func() (host.Memory, error) { return host.Memory{Total: 100 << 30, Available: 20 << 30}, nil }} // 80 % are used
@@ -86,7 +87,7 @@ func newRack(t testing.TB) (*rack, *Meter) {
 
 func (r *rack) samples() string {
 	r.Helper()
-	content, err := os.ReadFile(filepath.Join(r.tree, ".rrd"))
+	content, err := os.ReadFile(r.tree.Path(".rrd"))
 	if err != nil {
 		r.Fatal(err)
 	}

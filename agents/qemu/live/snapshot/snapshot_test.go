@@ -13,6 +13,8 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
+	"etcpve/fixtures/guestlist"
 	"etcpve/plugins/storage/dir"
 )
 
@@ -25,8 +27,9 @@ func TestASavedStateCanBeRemovedTwice(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := &Driver{Say: t.Logf}
-	d.Catalog = storage.Catalog{Tree: root, Node: "n1", Run: host.System{}, Locks: filepath.Join(root, "locks"),
+	d.Catalog = storage.Catalog{Tree: pvefs.At(root), Node: "n1", Run: host.System{}, Locks: filepath.Join(root, "locks"),
 		Plugins: map[string]storage.Plugin{"dir": dir.Plugin{Run: host.System{}}}}
+	guestlist.WriteSingleNode(t, d.Catalog.Tree)
 	for attempt := 1; attempt <= 2; attempt++ {
 		if err := (memory{d}).Remove(t.Context(), 100, "one:100/vm-100-state-work.raw"); err != nil {
 			t.Errorf("attempt %d: %v", attempt, err)
@@ -55,7 +58,7 @@ func TestSavedMemoryGoesToAStorageThatAllowsIt(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(root, storage.File), []byte(storages), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		catalog := storage.Catalog{Tree: root, Node: "n1", Run: host.System{}, Locks: filepath.Join(root, "locks"),
+		catalog := storage.Catalog{Tree: pvefs.At(root), Node: "n1", Run: host.System{}, Locks: filepath.Join(root, "locks"),
 			Plugins: map[string]storage.Plugin{"dir": dir.Plugin{Run: host.System{}}}}
 		alloc := func(ctx context.Context, id string, r storage.Request) (string, error) {
 			made, err := catalog.Alloc(ctx, id, r)

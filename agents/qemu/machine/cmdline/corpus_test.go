@@ -21,6 +21,7 @@ import (
 	"etcpve/agents/qemu/prepare/firmware"
 	"etcpve/agents/qemu/prepare/storages"
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/golden"
 	"etcpve/fixtures/system"
 	"etcpve/plugins/storage/dir"
@@ -179,7 +180,7 @@ func (b *bench) storages(corpus string) {
 		b.Fatal(err)
 	}
 	kept := dir.Plugin{Run: host.System{}} // that a type keeps files is all that matters
-	b.store.Catalog = storage.Catalog{Tree: b.dir, Node: "n1", Run: host.System{}, Plugins: map[string]storage.Plugin{"dir": kept, "btrfs": kept, "cifs": kept}}
+	b.store.Catalog = storage.Catalog{Tree: pvefs.At(b.dir), Node: "n1", Run: host.System{}, Plugins: map[string]storage.Plugin{"dir": kept, "btrfs": kept, "cifs": kept}}
 }
 
 // volume makes an empty image for a volume of any storage. Whether a storage

@@ -15,14 +15,15 @@ import (
 	"etcpve/cfs/format/property"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Mappings are the names that the cluster has for devices and directories of
 // its nodes.
 type Mappings struct {
-	Tree, Node string
-	Sys        string // where sysfs is; default /sys
+	Tree pvefs.Tree
+	Node string
+	Sys  string // where sysfs is; default /sys
 }
 
 // An entry is what a name stands for on one node.
@@ -31,7 +32,7 @@ type entry map[string]string
 // lookup returns the entries of a name on this node, and its other properties.
 func (m Mappings) lookup(kind, id string) (here []entry, props map[string]string, err error) {
 	name := "mapping/" + kind + ".cfg"
-	content, err := treefile.ReadFile(filepath.Join(m.Tree, name))
+	content, err := m.Tree.ReadFile(name)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, nil, err
 	}

@@ -9,12 +9,13 @@ import (
 	"testing"
 
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestMappingsSayWhatANameIsHere(t *testing.T) {
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	write := func(name, text string) {
-		path := filepath.Join(tree, "mapping", name)
+		path := tree.Path("mapping", name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -24,7 +25,7 @@ func TestMappingsSayWhatANameIsHere(t *testing.T) {
 	}
 	write("usb.cfg", "stick\n\tmap node=n2,id=1111:2222\n\tmap node=n1,id=0951:1666,path=1-2.3\n\nkey\n\tmap node=n1,id=1050:0407\n\nfar\n\tmap node=n2,id=1:2\n")
 	write("pci.cfg", "gpu\n\tmap node=n1,path=0000:01:00.4,id=10de:2231\n\tmap node=n2,path=0000:01:00.5\n\tmap node=n1,path=0000:01:00.6\n\tmdev 1\n")
-	write("directory.cfg", "share\n\tmap node=n1,path="+tree+"\n\nlost\n\tmap node=n1,path=/no/such\n")
+	write("directory.cfg", "share\n\tmap node=n1,path="+tree.Dir()+"\n\nlost\n\tmap node=n1,path=/no/such\n")
 	m := Mappings{Tree: tree, Node: "n1", Sys: t.TempDir()}
 
 	if got, err := m.USB("stick"); got != "1-2.3" || err != nil {
@@ -36,7 +37,7 @@ func TestMappingsSayWhatANameIsHere(t *testing.T) {
 	if got, err := m.PCI("gpu"); err != nil || len(got) != 2 || got[1].Address != "0000:01:00.6" || !got[0].Mediated {
 		t.Errorf("gpu: %v, %v", got, err)
 	}
-	if got, err := m.Directory("share"); got != tree || err != nil {
+	if got, err := m.Directory("share"); got != tree.Dir() || err != nil {
 		t.Errorf("share: %q, %v", got, err)
 	}
 	for ask, want := range map[string]func() error{
@@ -51,9 +52,9 @@ func TestMappingsSayWhatANameIsHere(t *testing.T) {
 }
 
 func TestAMappingRefusesAnotherDeviceAtItsAddress(t *testing.T) {
-	m := Mappings{Tree: t.TempDir(), Node: "n1", Sys: t.TempDir()}
+	m := Mappings{Tree: pvefs.At(t.TempDir()), Node: "n1", Sys: t.TempDir()}
 	device := filepath.Join(m.Sys, "bus/pci/devices/0000:01:00.0")
-	err := errors.Join(os.MkdirAll(device, 0o755), os.Mkdir(filepath.Join(m.Tree, "mapping"), 0o755), os.Symlink("../iommu_groups/7", filepath.Join(device, "iommu_group")))
+	err := errors.Join(os.MkdirAll(device, 0o755), os.Mkdir(m.Tree.Path("mapping"), 0o755), os.Symlink("../iommu_groups/7", filepath.Join(device, "iommu_group")))
 	for name, value := range map[string]string{"vendor": "0x10de", "device": "0x1b80", "subsystem_vendor": "0x1043", "subsystem_device": "0x8591"} {
 		err = errors.Join(err, os.WriteFile(filepath.Join(device, name), []byte(value+"\n"), 0o644))
 	}
@@ -66,7 +67,7 @@ func TestAMappingRefusesAnotherDeviceAtItsAddress(t *testing.T) {
 		"id=10de:1b80,iommugroup=9":           "mapping 'gpu': the device at 0000:01:00.0 has iommugroup 7, but the mapping says 9",
 		"id=10de:1b80,subsystem-id=1043:0001": "mapping 'gpu': the device at 0000:01:00.0 has subsystem-id 1043:8591, but the mapping says 1043:0001",
 	} {
-		if err := os.WriteFile(filepath.Join(m.Tree, "mapping/pci.cfg"), []byte("gpu\n\tmap node=n1,path=0000:01:00,"+entry+"\n"), 0o644); err != nil {
+		if err := os.WriteFile(m.Tree.Path("mapping/pci.cfg"), []byte("gpu\n\tmap node=n1,path=0000:01:00,"+entry+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := m.PCI("gpu"); fmt.Sprint(err) != want {

@@ -13,7 +13,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/network/bridgeport"
 	"etcpve/cfs/format/corosync"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // interfacesInUse returns the network interfaces that carry an address of the node or a running guest's traffic.
@@ -62,9 +62,9 @@ func (n Node) switchPorts(ctx context.Context, link string) []string {
 
 // ClusterInterfaces returns the network interfaces that have an address of a node: one of its links
 // in corosync.conf, or the address of its name.
-func ClusterInterfaces(ctx context.Context, tree, node string) ([]string, error) {
+func ClusterInterfaces(ctx context.Context, tree pvefs.Tree, node string) ([]string, error) {
 	hosts := []string{node}
-	content, err := treefile.ReadFile(filepath.Join(tree, corosync.File))
+	content, err := tree.ReadFile(corosync.File)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}

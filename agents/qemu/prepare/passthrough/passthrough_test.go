@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"etcpve/agents/qemu/machine/cmdline"
+	"etcpve/cfs/layout/pvefs"
 )
 
 const (
@@ -279,10 +280,10 @@ func TestOnlyTheParentOfTheClusterLinksVirtualFunctionIsRefused(t *testing.T) {
 }
 
 func TestClusterInterfacesHaveTheNodesAddresses(t *testing.T) {
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	conf := "totem {\n  cluster_name: c\n  config_version: 1\n}\nnodelist {\n  node {\n    name: localhost\n    nodeid: 1\n    ring0_addr: 203.0.113.1\n  }\n" +
 		"  node {\n    name: 203.0.113.2\n    nodeid: 2\n    ring0_addr: 127.0.0.1\n  }\n}\n"
-	if err := os.WriteFile(filepath.Join(tree, "corosync.conf"), []byte(conf), 0o644); err != nil {
+	if err := os.WriteFile(tree.Path("corosync.conf"), []byte(conf), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	for node, want := range map[string]string{"localhost": "[lo]", "203.0.113.2": "[lo]", "203.0.113.3": "[]"} {

@@ -10,6 +10,7 @@ import (
 
 	"etcpve/agents/qemu/prepare/storages"
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // pool is a type of storage that QEMU reaches by itself.
@@ -50,19 +51,19 @@ func (lazy) DeactivateVolume(context.Context, *storage.Config, storage.Volume, s
 }
 
 func TestVolumesOfEveryType(t *testing.T) {
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	text := "rbd: ceph\n\tpool tank\n\tcontent images\n\ncifs: win\n\tserver s\n\tshare x\n\tpath /x\n\tcontent images\n"
-	if err := os.WriteFile(filepath.Join(tree, storage.File), []byte(text), 0o640); err != nil {
+	if err := os.WriteFile(tree.Path(storage.File), []byte(text), 0o640); err != nil {
 		t.Fatal(err)
 	}
-	s := storages.Resolver{Catalog: storage.Catalog{Tree: tree, Node: "n1", Plugins: map[string]storage.Plugin{"rbd": pool{}, "cifs": lazy{dir: tree}}}}
+	s := storages.Resolver{Catalog: storage.Catalog{Tree: tree, Node: "n1", Plugins: map[string]storage.Plugin{"rbd": pool{}, "cifs": lazy{dir: tree.Dir()}}}}
 	v, err := s.Resolve(t.Context(), "ceph:vm-100-disk-0")
 	want := map[string]any{"driver": "rbd", "pool": "tank", "image": "vm-100-disk-0"}
 	if err != nil || !reflect.DeepEqual(v.Protocol, want) || v.Format != "raw" || v.Path != "" || v.SyncOnly {
 		t.Errorf("%+v, %v", v, err)
 	}
 	v, err = s.Resolve(t.Context(), "win:100/vm-100-disk-0.qcow2")
-	if err != nil || v.Path != filepath.Join(tree, "vm-100-disk-0.qcow2") || v.Format != "qcow2" || v.Size != 512 || v.Protocol != nil || !v.SyncOnly {
+	if err != nil || v.Path != tree.Path("vm-100-disk-0.qcow2") || v.Format != "qcow2" || v.Size != 512 || v.Protocol != nil || !v.SyncOnly {
 		t.Errorf("%+v, %v", v, err)
 	}
 	for id, want := range map[string]string{

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -23,7 +22,6 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/treefile"
 )
 
 // Work is one task.
@@ -227,7 +225,7 @@ func (j Work) Resume(ctx context.Context) error {
 // leave ends what still runs here of a VM that another node has.
 func (j Work) leave(ctx context.Context, node string) error {
 	path := layout.Guest{VMID: j.VMID, Node: node, Kind: layout.QEMU}.Path()
-	if _, err := treefile.Stat(filepath.Join(j.Tree, path)); err != nil {
+	if _, err := j.Tree.Stat(path); err != nil {
 		return job.Wording("Configuration file '" + path + "' does not exist")
 	}
 	if err := j.VM.EndHere(ctx, j.VMID, j.Log.Printf); err != nil {

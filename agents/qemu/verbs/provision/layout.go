@@ -34,7 +34,7 @@ func (j Work) restoreLayout(ctx context.Context, backup string, s *guest.Section
 	if isRelevant && archived == pcilayout.Legacy {
 		j.Log.Printf("the VM keeps the legacy PCI layout that it had in the backup")
 	}
-	return j.Patiently(ctx, func() error {
+	return j.Tree.Retry(ctx, func() error {
 		if !j.Replaces() {
 			return pcilayout.Assign(ctx, j.Tree, j.VMID, archived)
 		}
@@ -60,7 +60,7 @@ func (j Work) archivedLayout(ctx context.Context, backup string) (name string, e
 	if machineUUID(archived) != machineUUID(replaced) {
 		return pcilayout.Proxmox, nil
 	}
-	err = j.Patiently(ctx, func() error {
+	err = j.Tree.Retry(ctx, func() error {
 		name, err = pcilayout.Of(j.Tree, j.VMID, "")
 		return err
 	})

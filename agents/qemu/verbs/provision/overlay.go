@@ -132,7 +132,7 @@ func (j Work) mirror(ctx context.Context, o overlay) error {
 		return err
 	}
 	// The guest switches over only while the tree takes changes, and under its lock.
-	if err := j.Patiently(ctx, func() error { return j.Keep(job.BegunKey, "1") }); err != nil {
+	if err := j.Tree.Retry(ctx, func() error { return j.Keep(job.BegunKey, "1") }); err != nil {
 		return err
 	}
 	return j.WithLock(ctx, j.VMID, func(held conf.Files) error {

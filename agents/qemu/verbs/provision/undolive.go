@@ -68,7 +68,7 @@ func (j Work) bringBackReplaced(ctx context.Context, unused []string) error {
 	if err := errors.Join(statefile.Load(replacedFile(j.Text(replacedKey)), replacedFormat, &saved), j.Incomplete(ctx)); err != nil {
 		return err
 	}
-	old, _ := view.Dir(j.Tree).ParseGuest(j.Kind, j.VMID, saved.Config) // it was in effect as it is
+	old, _ := view.Of(j.Tree).ParseGuest(j.Kind, j.VMID, saved.Config) // it was in effect as it is
 	err := j.Edit(ctx, j.VMID, func(c *guest.Config) error {
 		c.Main, c.Pending, c.Snapshots, c.Special = old.Main.Clone(), old.Pending, maps.Clone(old.Snapshots), maps.Clone(old.Special)
 		c.Main.Delete("lock")

@@ -16,6 +16,7 @@ import (
 
 	"etcpve/agents/storage/datastore/backend"
 	"etcpve/agents/storage/datastore/index"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A chunkServer answers look-ups and listings of a fixed set of objects, and counts them.
@@ -68,7 +69,7 @@ func TestChunksAreConfirmedWithFewRequests(t *testing.T) {
 			slices.Sort(chunks.keys)
 			server := httptest.NewServer(chunks)
 			defer server.Close()
-			store, err := New(Options{Endpoint: server.URL, Bucket: "bucket", Datastore: "store", AccessKey: "a", SecretKey: "b", Tree: t.TempDir()})
+			store, err := New(Options{Endpoint: server.URL, Bucket: "bucket", Datastore: "store", AccessKey: "a", SecretKey: "b", Tree: pvefs.At(t.TempDir())})
 			check(t, err)
 			check(t, store.confirmChunks(t.Context(), []*index.Index{i}))
 			if pages, lookups := int(chunks.pages.Load()), int(chunks.lookups.Load()); pages != c.pages || lookups > c.mostLookups {

@@ -31,6 +31,7 @@ import (
 	"etcpve/agents/kit/proxy"
 	"etcpve/agents/storage/datastore"
 	"etcpve/agents/storage/datastore/backend"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Options say where a datastore is. The first five are required.
@@ -40,10 +41,10 @@ type Options struct {
 	AccessKey, SecretKey string
 
 	Region      string
-	PathStyle   *bool  // whether the bucket is named in the path or in the host name; nil chooses by the endpoint
-	Fingerprint string // of the server's certificate, if no trusted CA has signed it
-	Tree        string // the cluster file system, whose datacenter.cfg may name a proxy
-	User        string // who owns new groups
+	PathStyle   *bool      // whether the bucket is named in the path or in the host name; nil chooses by the endpoint
+	Fingerprint string     // of the server's certificate, if no trusted CA has signed it
+	Tree        pvefs.Tree // the cluster file system, whose datacenter.cfg may name a proxy
+	User        string     // who owns new groups
 
 	Lock ObjectLock
 	AsOf time.Time // if set, the datastore is read-only and shows the object versions of that time

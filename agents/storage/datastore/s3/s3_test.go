@@ -21,6 +21,7 @@ import (
 
 	"etcpve/agents/kit/endpoint"
 	"etcpve/agents/storage/datastore"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestOnlyTheConfiguredKeysAreUsed(t *testing.T) {
@@ -31,7 +32,7 @@ func TestOnlyTheConfiguredKeysAreUsed(t *testing.T) {
 		requests = append(requests, r.URL.Path+" "+r.Header.Get("Authorization"))
 		w.WriteHeader(http.StatusForbidden)
 	}))
-	o := Options{Endpoint: server.URL, Bucket: "bucket", Datastore: "store", AccessKey: "configured", Tree: t.TempDir()}
+	o := Options{Endpoint: server.URL, Bucket: "bucket", Datastore: "store", AccessKey: "configured", Tree: pvefs.At(t.TempDir())}
 	_, err := New(o)
 	wantError(t, "New without a secret key", err, "secret-key")
 	o.SecretKey = "secret"
@@ -51,7 +52,7 @@ func TestTheServersCertificateIsChecked(t *testing.T) {
 	server.StartTLS()
 	defer server.Close()
 	space := func(fingerprint string) error {
-		store, err := New(Options{Endpoint: server.URL, Bucket: "bucket", Datastore: "store", AccessKey: "a", SecretKey: "b", Tree: t.TempDir(), Fingerprint: fingerprint})
+		store, err := New(Options{Endpoint: server.URL, Bucket: "bucket", Datastore: "store", AccessKey: "a", SecretKey: "b", Tree: pvefs.At(t.TempDir()), Fingerprint: fingerprint})
 		check(t, err)
 		_, _, _, err = store.Space(t.Context())
 		return err

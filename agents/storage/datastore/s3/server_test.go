@@ -24,6 +24,7 @@ import (
 	"etcpve/agents/storage/datastore/index"
 	"etcpve/agents/storage/datastore/pull"
 	"etcpve/agents/storage/datastore/s3/s3test"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/long"
 )
 
@@ -86,7 +87,7 @@ func (s *site) set(f interceptor) { s.intercept.Store(&f) }
 
 // open returns a store whose unused chunks are garbage at once.
 func (s *site) open(t *testing.T, change func(*Options)) *Store {
-	o := Options{Endpoint: s.endpoint, Bucket: s.bucket, Datastore: "store", AccessKey: s3test.AccessKey, SecretKey: s3test.SecretKey, Tree: t.TempDir(), User: "root@pam"}
+	o := Options{Endpoint: s.endpoint, Bucket: s.bucket, Datastore: "store", AccessKey: s3test.AccessKey, SecretKey: s3test.SecretKey, Tree: pvefs.At(t.TempDir()), User: "root@pam"}
 	if change != nil {
 		change(&o)
 	}

@@ -74,7 +74,7 @@ func (s *Session) losses(text string) (all []string) {
 	if all != nil {
 		return all
 	}
-	ordinary, _ := owned.Tree{View: view.Dir(s.Tree)}.Keep(s.file.path, s.base, text)
+	ordinary, _ := owned.Tree{View: view.Of(s.Tree)}.Keep(s.file.path, s.base, text)
 	for _, line := range linesNotIn(ordinary, text) {
 		all = append(all, "An ordinary save would keep this line: "+line)
 	}

@@ -11,7 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
+	"etcpve/cfs/layout/statefile"
 )
 
 // A workingCopy is the file that the editor opens. Its directory belongs to the user alone, and outlasts a reboot.
@@ -68,7 +69,7 @@ func lastCopy(t target) (c workingCopy, found bool, err error) {
 			}
 		}
 	}
-	return c, false, draft.IgnoreMissing(err)
+	return c, false, pvefs.IgnoreMissing(err)
 }
 
 func (c workingCopy) read() (string, error) {
@@ -78,10 +79,10 @@ func (c workingCopy) read() (string, error) {
 
 // write saves the text first: with an older origin it is only merged once more.
 func (c workingCopy) write(text, base, guestID string) error {
-	if err := draft.Save(c.path, []byte(text), 0o600); err != nil {
+	if err := statefile.WriteUnsynced(c.path, []byte(text), 0o600); err != nil {
 		return err
 	}
-	return draft.Save(filepath.Join(c.dir, originName), []byte(guestID+"\n"+base), 0o600)
+	return statefile.WriteUnsynced(filepath.Join(c.dir, originName), []byte(guestID+"\n"+base), 0o600)
 }
 
 func (c workingCopy) origin() (base, guestID string, err error) {

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
@@ -18,7 +17,7 @@ import (
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/rules/merge"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // The errors that have exit codes of their own.
@@ -32,7 +31,7 @@ var (
 
 // A Session is one run of the command.
 type Session struct {
-	Tree     string
+	Tree     pvefs.Tree
 	Plan     plan.Func
 	In       io.Reader
 	Out, Err io.Writer
@@ -150,7 +149,7 @@ func (s *Session) editUntilSaved(ctx context.Context) (isSaved bool, err error) 
 // save saves a text, or returns it with an objection. It has others' changes merged into it by then.
 func (s *Session) save(ctx context.Context, text string) (string, *objection, error) {
 	for ctx.Err() == nil {
-		if problems, _ := format.CheckSave(view.Dir(s.Tree), s.file.path, []byte(text)); len(problems) > 0 {
+		if problems, _ := format.CheckSave(view.Of(s.Tree), s.file.path, []byte(text)); len(problems) > 0 {
 			return text, &objection{ErrRefused, notesOf(problems)}, nil
 		}
 		current, err := s.file.readAgain(s.base)
@@ -177,11 +176,11 @@ func (s *Session) save(ctx context.Context, text string) (string, *objection, er
 		if now, err := s.file.readAgain(s.base); err != nil || now != s.base { // a question can take long
 			continue
 		}
-		err = draft.SaveOver(filepath.Join(s.Tree, s.file.path), []byte(s.base), []byte(text), 0o640)
+		err = s.Tree.SaveOver(s.file.path, []byte(s.base), []byte(text))
 		if errors.Is(err, syscall.EINVAL) {
 			return text, &objection{ErrRefused, []note{{text: strings.TrimPrefix(err.Error(), s.file.path+": ")}}}, nil
 		}
-		if !errors.Is(err, draft.ErrChanged) {
+		if !errors.Is(err, pvefs.ErrChanged) {
 			return text, nil, err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"etcpve/agents/plan"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 const (
@@ -19,16 +20,17 @@ const (
 )
 
 type rig struct {
-	t           *testing.T
-	tree, state string
-	out         strings.Builder
-	plan        plan.Result
+	t     *testing.T
+	tree  pvefs.Tree
+	state string
+	out   strings.Builder
+	plan  plan.Result
 }
 
 func newRig(t *testing.T) *rig {
-	r := &rig{t: t, tree: t.TempDir(), state: t.TempDir()}
-	err := errors.Join(os.MkdirAll(r.tree+"/nodes/n1/qemu-server", 0o755), os.MkdirAll(r.tree+"/nodes/n2/qemu-server", 0o755),
-		os.WriteFile(filepath.Join(r.tree, vmPath), []byte(vm), 0o640))
+	r := &rig{t: t, tree: pvefs.At(t.TempDir()), state: t.TempDir()}
+	err := errors.Join(os.MkdirAll(r.tree.Path("nodes/n1/qemu-server"), 0o755), os.MkdirAll(r.tree.Path("nodes/n2/qemu-server"), 0o755),
+		os.WriteFile(r.tree.Path(vmPath), []byte(vm), 0o640))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,7 +42,7 @@ func newRig(t *testing.T) *rig {
 // edit runs one script in the tree for each time that the editor is opened, with the copy as $1.
 func (r *rig) edit(s *Session, name string, scripts ...string) error {
 	dir := r.t.TempDir()
-	editor := fmt.Sprintf("cd %s; echo >>%s/rounds; case $(wc -l <%[2]s/rounds) in\n", r.tree, dir)
+	editor := fmt.Sprintf("cd %s; echo >>%s/rounds; case $(wc -l <%[2]s/rounds) in\n", r.tree.Dir(), dir)
 	for i, script := range scripts {
 		editor += fmt.Sprintf("%d) %s;;\n", i+1, script)
 	}
@@ -55,7 +57,7 @@ func (r *rig) edit(s *Session, name string, scripts ...string) error {
 
 func (r *rig) want(path, want string, copies int) {
 	r.t.Helper()
-	got, _ := os.ReadFile(filepath.Join(r.tree, path))
+	got, _ := os.ReadFile(r.tree.Path(path))
 	left, _ := filepath.Glob(r.state + "/etcpve/edit/*")
 	if string(got) != want || len(left) != copies {
 		r.t.Errorf("%s has\n%sand %d copies are left, want\n%sand %d; output:\n%s", path, got, len(left), want, copies, &r.out)
@@ -129,7 +131,7 @@ func TestOnlyFilesOfTheTreeAreEdited(t *testing.T) {
 			t.Errorf("%s was edited, want an error", name)
 		}
 	}
-	if err := r.edit(&Session{}, r.tree+"/notes", "echo new >$1"); err != nil {
+	if err := r.edit(&Session{}, r.tree.Path("notes"), "echo new >$1"); err != nil {
 		t.Error(err)
 	}
 	r.want("notes", "new\n", 0)
@@ -138,7 +140,7 @@ func TestOnlyFilesOfTheTreeAreEdited(t *testing.T) {
 func TestTheStatusIsNotFinalWhileAnAgentWorksOnTheSave(t *testing.T) {
 	r := newRig(t)
 	s := &Session{Tree: r.tree, file: target{tree: r.tree, path: vmPath}}
-	status := filepath.Join(r.tree, ".status", vmPath)
+	status := r.tree.Path(".status", vmPath)
 	for pending, wantFinal := range map[string]bool{
 		"start: scsi1: its volume is being created":             false,
 		"size: scsi0: the volume is 1G and will be grown to 2G": false,

@@ -11,18 +11,20 @@ import (
 	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A target is the file that is edited.
 type target struct {
-	tree, path string
-	guestID    string // of the guest whose file it is; "" if there is none, or it has none yet
+	tree    pvefs.Tree
+	path    string
+	guestID string // of the guest whose file it is; "" if there is none, or it has none yet
 }
 
 // findTarget resolves a VMID or a path. A relative path starts at the tree, or at the working directory if that is inside it.
-func findTarget(tree, name string) (target, error) {
+func findTarget(tree pvefs.Tree, name string) (target, error) {
 	t := target{tree: tree}
-	root, err := filepath.EvalSymlinks(tree)
+	root, err := filepath.EvalSymlinks(tree.Dir())
 	if err != nil {
 		return t, err
 	}
@@ -36,7 +38,7 @@ func findTarget(tree, name string) (target, error) {
 	dir := pathIn(root, filepath.Dir(full))
 	t.path = filepath.Join(dir, filepath.Base(full))
 	if vmid, isVMID := layout.ParseVMID(name); isVMID {
-		g, exists, err := view.Dir(tree).Locate(vmid)
+		g, exists, err := view.Of(tree).Locate(vmid)
 		if err == nil && !exists {
 			err = fmt.Errorf("guest %d does not exist; to create it, name a path such as qemu-server/%[1]d.conf", vmid)
 		}
@@ -44,16 +46,16 @@ func findTarget(tree, name string) (target, error) {
 			return t, err
 		}
 	} else if dir == "" || strings.HasPrefix(t.path, ".") || layout.IsTemporary(filepath.Base(full)) {
-		return t, fmt.Errorf("%s: expected a VMID, or a file in a directory of %s such as storage.cfg", name, tree)
+		return t, fmt.Errorf("%s: expected a VMID, or a file in a directory of %s such as storage.cfg", name, tree.Dir())
 	}
 	if vmid, isVMID := layout.ParseVMID(strings.TrimSuffix(t.path, ".conf")); isVMID {
 		return t, fmt.Errorf("%s is not in a directory of guests; give the VMID %d alone, or a path such as qemu-server/%[2]d.conf", name, vmid)
 	}
 	if g, isGuest := layout.GuestOf(t.path); isGuest {
-		if other, exists, _ := view.Dir(tree).Locate(g.VMID); exists && other != g { // else the save fails
+		if other, exists, _ := view.Of(tree).Locate(g.VMID); exists && other != g { // else the save fails
 			return t, fmt.Errorf("the file of guest %d is %s", g.VMID, other.Path())
 		}
-		t.guestID = trash.Of(view.Dir(tree)).GuestID(g.VMID)
+		t.guestID = trash.Of(view.Of(tree)).GuestID(g.VMID)
 	}
 	return t, nil
 }
@@ -77,7 +79,7 @@ func (t target) key() string {
 }
 
 func (t target) read() (content string, exists bool, err error) {
-	b, err := view.Dir(t.tree).Read(t.path)
+	b, err := view.Of(t.tree).Read(t.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", false, nil
 	}
@@ -87,7 +89,7 @@ func (t target) read() (content string, exists bool, err error) {
 // readAgain returns the present content of a file that had the content base. It follows a guest to another node.
 func (t *target) readAgain(base string) (string, error) {
 	if g, isGuest := layout.GuestOf(t.path); isGuest && base != "" {
-		v := view.Dir(t.tree)
+		v := view.Of(t.tree)
 		now, exists, err := v.Locate(g.VMID)
 		if err != nil {
 			return "", err

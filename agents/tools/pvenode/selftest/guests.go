@@ -175,7 +175,7 @@ func (t *test) backupStorage(ctx context.Context, s *storage.Config) (text strin
 }
 
 func (t *test) migrations(ctx context.Context) {
-	members, err := view.Dir(t.Catalog.Tree).Members()
+	members, err := view.Of(t.Catalog.Tree).Members()
 	if err != nil {
 		t.report(failed, "migration", err.Error())
 	}

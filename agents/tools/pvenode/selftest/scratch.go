@@ -79,7 +79,7 @@ type vm struct {
 // scratchID returns a random VMID far above the usual ones. Where the option next-id is enforced, it returns the
 // highest allowed one that no guest has, not even in the trash, which the test empties for its VMID.
 func (t *test) scratchID() string {
-	v := view.Dir(t.Catalog.Tree)
+	v := view.Of(t.Catalog.Tree)
 	rules, _ := v.NextID() // without them, the creation says what is wrong
 	for vmid := rules.Upper - 1; rules.Enforce && vmid >= rules.Lower; vmid-- {
 		_, exists, e1 := v.Locate(vmid)

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +13,7 @@ import (
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/sdn"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // namedKind returns the kind of object that the values of a key name, if that is a guest or a node.
@@ -109,11 +109,11 @@ func TestRenamingANodeReachesTheRecords(t *testing.T) {
 			"gitops.cfg":                   "nodes: n11," + node + "\n",
 		}
 	}
-	tree, before := t.TempDir(), fstest.MapFS{}
+	tree, before := pvefs.At(t.TempDir()), fstest.MapFS{}
 	for path, text := range files("n1", 1) {
 		before[path] = &fstest.MapFile{Data: []byte(text)}
 	}
-	if err := os.CopyFS(tree, before); err != nil {
+	if err := os.CopyFS(tree.Dir(), before); err != nil {
 		t.Fatal(err)
 	}
 	for round, want := range []int{5, 0} {
@@ -123,7 +123,7 @@ func TestRenamingANodeReachesTheRecords(t *testing.T) {
 	}
 	after, compact := files("web", 2), strings.NewReplacer(" ", "", "\n", "")
 	for _, path := range slices.Sorted(maps.Keys(after)) {
-		if got, _ := os.ReadFile(filepath.Join(tree, path)); compact.Replace(string(got)) != compact.Replace(after[path]) {
+		if got, _ := os.ReadFile(tree.Path(path)); compact.Replace(string(got)) != compact.Replace(after[path]) {
 			t.Errorf("%s: got\n%s\nwant\n%s", path, got, after[path])
 		}
 	}

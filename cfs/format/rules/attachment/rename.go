@@ -5,21 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
-	"path/filepath"
 	"regexp"
 
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/rules/refs"
 	"etcpve/cfs/format/sdn"
-	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // RenameNode writes a node's new name into all files that name it, in the tree in a directory. It
 // returns the files that it has changed, and can be repeated after an interruption.
-func RenameNode(ctx context.Context, tree, old, name string) (changed []string, err error) {
+func RenameNode(ctx context.Context, tree pvefs.Tree, old, name string) (changed []string, err error) {
 	if err := noteFormerName(ctx, tree, old, name); err != nil { // first, or GitOps could put the old name back
 		return nil, err
 	}
@@ -28,7 +24,7 @@ func RenameNode(ctx context.Context, tree, old, name string) (changed []string, 
 		if r.renameNode == nil {
 			continue
 		}
-		paths, _ := fs.Glob(treefile.DirFS(tree), r.Pattern) // the patterns are well formed
+		paths, _ := fs.Glob(tree, r.Pattern) // the patterns are well formed
 		for _, path := range paths {
 			if !r.matches(path) {
 				continue
@@ -44,8 +40,8 @@ func RenameNode(ctx context.Context, tree, old, name string) (changed []string, 
 	return changed, err
 }
 
-func (r Record) renameNodeIn(ctx context.Context, tree, path, old, name string) (edited bool, err error) {
-	err = draft.Edit(ctx, filepath.Join(tree, path), os.FileMode(layout.Mode(path, false)), func(before string) (string, error) {
+func (r Record) renameNodeIn(ctx context.Context, tree pvefs.Tree, path, old, name string) (edited bool, err error) {
+	err = tree.Edit(ctx, path, func(before string) (string, error) {
 		after, err := r.renameNode(before, old, name)
 		edited = after != before
 		return after, err

@@ -7,12 +7,11 @@ package quota
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"strings"
 
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // The limits, which etcpve-security(7) lists.
@@ -60,16 +59,12 @@ func Owner(caller string) string {
 // Applies reports whether a user or token is subject to the limits.
 func Applies(caller string) bool { return caller != "" && Owner(caller) != user.Root }
 
-// For returns a context in which draft.Edit enforces the limits of a caller on the files of tree.
-func For(ctx context.Context, tree, caller string) context.Context {
+// For returns a context in which pvefs.Tree.Edit enforces the limits of a caller.
+func For(ctx context.Context, caller string) context.Context {
 	if !Applies(caller) {
 		return ctx
 	}
-	return draft.WithCheck(ctx, func(path string, before, after []byte) error {
-		name, err := filepath.Rel(tree, path)
-		if err != nil || !filepath.IsLocal(name) {
-			return nil
-		}
+	return pvefs.WithCheck(ctx, func(_ pvefs.Tree, name string, before, after []byte) error {
 		return Check(name, string(before), string(after))
 	})
 }

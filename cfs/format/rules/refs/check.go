@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -13,7 +12,7 @@ import (
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Problems are the result of checking a change.
@@ -249,14 +248,13 @@ func limited(all []text.Error) []text.Error {
 	return append(all[:listedProblems:listedProblems], text.Error{Message: "further problems are not listed"})
 }
 
-// Guard returns a context in which draft.Edit returns a *RefusedError for a change that Check refuses.
+// Guard returns a context in which pvefs.Tree.Edit returns a *RefusedError for a change that Check refuses.
 func Guard(ctx context.Context) context.Context {
-	return draft.WithCheck(ctx, func(path string, before, after []byte) error {
-		tree, name, listed := splitTree(path)
-		if !listed {
+	return pvefs.WithCheck(ctx, func(tree pvefs.Tree, name string, before, after []byte) error {
+		if _, isListed := format.FileOf(name); !isListed {
 			return nil
 		}
-		old := view.Dir(tree).With(map[string][]byte{name: before})
+		old := view.Of(tree).With(map[string][]byte{name: before})
 		now := old.With(map[string][]byte{name: append([]byte{}, after...)})
 		p, err := check(old, now, func(f *format.File) []format.Kind { return f.Blocks })
 		if err == nil && len(p.Refused) > 0 {
@@ -264,14 +262,4 @@ func Guard(ctx context.Context) context.Context {
 		}
 		return err
 	})
-}
-
-// splitTree cuts a path into the root of a tree and the longest rest that is in the table of files.
-func splitTree(path string) (tree, name string, listed bool) {
-	for name, more := path, true; more; _, name, more = strings.Cut(name, "/") {
-		if _, ok := format.FileOf(name); ok {
-			return filepath.Clean(strings.TrimSuffix(path, name)), name, true
-		}
-	}
-	return "", "", false
 }

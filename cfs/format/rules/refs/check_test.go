@@ -11,7 +11,7 @@ import (
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 const protected = "nodes/n1/qemu-server/1000.conf"
@@ -88,15 +88,15 @@ func TestCheck(t *testing.T) {
 }
 
 func TestGuardRefusesOnlyNewProblems(t *testing.T) {
-	tree := t.TempDir()
-	if err := os.CopyFS(tree, mapFS(edited(t, [3]string{"storage.cfg"}))); err != nil {
+	tree := pvefs.At(t.TempDir())
+	if err := os.CopyFS(tree.Dir(), mapFS(edited(t, [3]string{"storage.cfg"}))); err != nil {
 		t.Fatal(err)
 	}
 	prepend := func(line string) string {
-		return fmt.Sprint(draft.Edit(Guard(t.Context()), filepath.Join(tree, vm100), 0o640, func(old string) (string, error) { return line + old, nil }))
+		return fmt.Sprint(tree.Edit(Guard(t.Context()), vm100, func(old string) (string, error) { return line + old, nil }))
 	}
 	sameLines(t, []string{prepend("cores: 2\n"), prepend("scsi5: nas:1\n")}, "<nil>", vm100+":1: scsi5: storage 'nas' does not exist")
-	if got, _ := os.ReadFile(filepath.Join(tree, vm100)); string(got) != "cores: 2\n"+sample[vm100] {
+	if got, _ := tree.ReadFile(vm100); string(got) != "cores: 2\n"+sample[vm100] {
 		t.Errorf("the file is now %q", got)
 	}
 }
@@ -132,16 +132,16 @@ func TestCheckReadsNoOtherGuest(t *testing.T) {
 // BenchmarkCheck checks four saves as a tool does, and updates the index and reads the findings as pmxcfs does.
 func BenchmarkCheck(b *testing.B) {
 	for _, n := range []int{100, 10000} {
-		files, tree := manyGuests(n), b.TempDir()
+		files, tree := manyGuests(n), pvefs.At(b.TempDir())
 		for path, text := range files {
-			path = filepath.Join(tree, path)
+			path = tree.Path(path)
 			if os.MkdirAll(filepath.Dir(path), 0o755) != nil || os.WriteFile(path, []byte(text), 0o640) != nil {
 				b.Fatal("cannot write ", path)
 			}
 		}
 		b.Run(fmt.Sprint("tool/guests=", n), func(b *testing.B) {
 			for b.Loop() {
-				before := view.Dir(tree)
+				before := view.Of(tree)
 				if _, err := Check(before, before.With(ordinarySaves)); err != nil {
 					b.Fatal(err)
 				}

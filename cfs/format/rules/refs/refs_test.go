@@ -12,6 +12,7 @@ import (
 
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 const (
@@ -154,8 +155,8 @@ func TestRemoveAndRenameChangeOnlyTheReferences(t *testing.T) {
 		{format.Object{Kind: format.SecurityGroup, ID: "web"}, "www", [][3]string{{"firewall/100.fw", "web", "www"}}},
 	} {
 		t.Run(c.object.String()+" to "+c.to, func(t *testing.T) {
-			tree := t.TempDir()
-			if err := os.CopyFS(tree, mapFS(sample)); err != nil {
+			tree := pvefs.At(t.TempDir())
+			if err := os.CopyFS(tree.Dir(), mapFS(sample)); err != nil {
 				t.Fatal(err)
 			}
 			for round := range 2 {
@@ -170,8 +171,8 @@ func TestRemoveAndRenameChangeOnlyTheReferences(t *testing.T) {
 				}
 			}
 			want := edited(t, c.want...)
-			_ = fs.WalkDir(os.DirFS(tree), ".", func(path string, e fs.DirEntry, _ error) error {
-				if got, _ := os.ReadFile(tree + "/" + path); !e.IsDir() && string(got) != want[path] {
+			_ = fs.WalkDir(tree, ".", func(path string, e fs.DirEntry, _ error) error {
+				if got, _ := os.ReadFile(tree.Path(path)); !e.IsDir() && string(got) != want[path] {
 					t.Errorf("%s: got %q, want %q", path, got, want[path])
 				}
 				delete(want, path)

@@ -15,7 +15,7 @@ import (
 	"etcpve/cfs/format/rules/attachment"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Writer changes the tree that a Bin reads. Paths are relative to its root.
@@ -256,7 +256,7 @@ func (b Bin) Release(volume, node string) error {
 			}
 			e.Copies = slices.DeleteFunc(e.Copies, isCopy(volume, node))
 		})
-		err = errors.Join(err, draft.IgnoreMissing(failure))
+		err = errors.Join(err, pvefs.IgnoreMissing(failure))
 	}
 	return err
 }

@@ -4,18 +4,16 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"path/filepath"
 	"slices"
 	"strconv"
 
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/layout/draft"
-	"etcpve/cfs/layout/treefile"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // Dir returns the trash of the tree in a directory, such as /etc/pve.
-func Dir(ctx context.Context, tree string) Bin {
-	b := Of(view.Dir(tree))
+func Dir(ctx context.Context, tree pvefs.Tree) Bin {
+	b := Of(view.Of(tree))
 	b.Files = directory{ctx, tree}
 	return b
 }
@@ -27,13 +25,13 @@ func Of(v *view.View) Bin {
 
 type directory struct {
 	ctx  context.Context
-	root string
+	root pvefs.Tree
 }
 
 // lastVersions reads .history, in which a version is named after its index in the log.
 func lastVersions(v *view.View, path string, count int) (contents [][]byte) {
 	dir := ".history/" + path
-	names, _ := v.List(dir) // a plain directory has no history
+	names, _ := v.List(dir) // a copy of the tree has no history
 	var indexes []uint64
 	for _, name := range names {
 		if index, err := strconv.ParseUint(name, 10, 64); err == nil {
@@ -51,15 +49,15 @@ func lastVersions(v *view.View, path string, count int) (contents [][]byte) {
 
 // Edit saves a file over the content that change was given.
 func (d directory) Edit(path string, change func(old []byte) ([]byte, error)) error {
-	return draft.Edit(d.ctx, filepath.Join(d.root, path), 0o600, change)
+	return d.root.Edit(d.ctx, path, change)
 }
 
 // MakeDir makes a directory unless it exists.
 func (d directory) MakeDir(path string) error {
-	if _, err := treefile.Stat(filepath.Join(d.root, path)); err == nil {
+	if _, err := d.root.Stat(path); err == nil {
 		return nil
 	}
-	if err := treefile.Mkdir(filepath.Join(d.root, path), 0o700); !errors.Is(err, fs.ErrExist) {
+	if err := d.root.Mkdir(path); !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	return nil
@@ -67,5 +65,5 @@ func (d directory) MakeDir(path string) error {
 
 // Remove removes a file or an empty directory, if there is one.
 func (d directory) Remove(path string) error {
-	return draft.IgnoreMissing(treefile.Remove(filepath.Join(d.root, path)))
+	return pvefs.IgnoreMissing(d.root.Remove(path))
 }

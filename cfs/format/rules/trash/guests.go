@@ -12,7 +12,7 @@ import (
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/kept"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // An Author is who changes a guest's file, and when.
@@ -188,7 +188,7 @@ func (b Bin) Withdraw(e Entry) error {
 		err = b.putBack(e, false)
 	}
 	if err != nil {
-		return draft.IgnoreMissing(err)
+		return pvefs.IgnoreMissing(err)
 	}
 	return b.Complete(e)
 }
@@ -224,7 +224,7 @@ func (b Bin) Store(e Entry) error {
 		}
 	})
 	if err != nil || e.State == Stored {
-		return draft.IgnoreMissing(err)
+		return pvefs.IgnoreMissing(err)
 	}
 	if err := errors.Join(b.removeMemberships(e), b.storeFirewall(e), b.storeRecords(e)); err != nil {
 		return err
@@ -245,7 +245,7 @@ func (b Bin) storeFirewall(e Entry) error {
 	stored, e1 := b.View.Read(e.FirewallPath())
 	now, e2 := b.View.Read(layout.FirewallPath(e.VMID))
 	if err := errors.Join(e1, e2); err != nil || !bytes.Equal(stored, now) || e.Reason != Destroyed && b.Runs(e.VMID) {
-		return draft.IgnoreMissing(err)
+		return pvefs.IgnoreMissing(err)
 	}
 	return b.Files.Remove(layout.FirewallPath(e.VMID))
 }
@@ -277,7 +277,7 @@ func (b Bin) restoreFiles(e Entry) error {
 func (b Bin) copyIfMissing(from, to string) error {
 	content, err := b.View.Read(from)
 	if err != nil {
-		return draft.IgnoreMissing(err)
+		return pvefs.IgnoreMissing(err)
 	}
 	dir, _ := layout.Split(to)
 	if err := b.Files.MakeDir(dir); err != nil {

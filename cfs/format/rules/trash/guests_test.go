@@ -11,15 +11,16 @@ import (
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/inventoryfile"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestAnEntryListsVolumesThatHaveLeftALockedFile(t *testing.T) {
-	tree, g := t.TempDir(), layout.Guest{VMID: 100, Node: "n1", Kind: layout.QEMU}
+	tree, g := pvefs.At(t.TempDir()), layout.Guest{VMID: 100, Node: "n1", Kind: layout.QEMU}
 	if Dir(t.Context(), tree).NeedsEntry(g, []byte("lock: create\n")) {
 		t.Error("a file that only reserves its VMID needs an entry")
 	}
 	const record = `{"serial": 1, "volumes": {"local:100/vm-100-disk-0.raw": {"current": true}, "local:101/vm-101-disk-0.raw": {}}}`
-	path := filepath.Join(tree, inventoryfile.Path(100))
+	path := tree.Path(inventoryfile.Path(100))
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +38,7 @@ func TestAnEntryListsVolumesThatHaveLeftALockedFile(t *testing.T) {
 }
 
 func TestAnEntryNamesTheNodeThatHasTheVolumes(t *testing.T) {
-	tree, moved := t.TempDir(), layout.Guest{VMID: 100, Node: "n2", Kind: layout.QEMU}
+	tree, moved := pvefs.At(t.TempDir()), layout.Guest{VMID: 100, Node: "n2", Kind: layout.QEMU}
 	bin := Dir(t.Context(), tree)
 	held := holding.Record{Node: "n1", Kind: layout.QEMU, State: holding.Stopped}
 	err := errors.Join(bin.Files.MakeDir(holding.Dir), bin.replace(holding.Path(100), held.Format(nil)),

@@ -12,7 +12,7 @@ import (
 
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/inventoryfile"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // inventory returns the agents' record of the volumes and addresses that a guest's keys have had.
@@ -21,7 +21,7 @@ func (b Bin) inventory(vmid uint32) ([]byte, error) {
 	if b.History != nil {
 		record = inventoryfile.Newest(record, b.History(inventoryfile.Path(vmid), inventoryfile.LookBack))
 	}
-	return record, draft.IgnoreMissing(err)
+	return record, pvefs.IgnoreMissing(err)
 }
 
 // GuestID returns the identity of the guest that has a VMID, or "" if it has none yet.
@@ -135,7 +135,7 @@ func (b Bin) passIdentity(e Entry, vmid uint32) error {
 			return withID(record, cmp.Or(has, id), o), nil
 		})
 	}
-	return draft.IgnoreMissing(err)
+	return pvefs.IgnoreMissing(err)
 }
 
 // recordedVolumes returns the volumes in a guest's record that are named after it. The record still
@@ -199,7 +199,7 @@ func (b Bin) storeInventory(e Entry) error {
 func (b Bin) restoreInventory(e Entry) error {
 	record, err := b.View.Read(e.file(inventoryEnding))
 	if err != nil {
-		return draft.IgnoreMissing(err)
+		return pvefs.IgnoreMissing(err)
 	}
 	return errors.Join(b.Files.MakeDir(inventoryfile.Dir), b.replace(inventoryfile.Path(e.VMID), withNewSerial(record, true)))
 }

@@ -16,7 +16,7 @@ import (
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // A Membership is one reference to a guest in a file that many guests share.
@@ -169,7 +169,7 @@ func (b Bin) updateMembership(e Entry, m Membership) error {
 			e.Memberships[i] = m
 		}
 	})
-	return draft.IgnoreMissing(err)
+	return pvefs.IgnoreMissing(err)
 }
 
 // textOfEmptied returns the text of a job or rule that went into the trash with another guest, as it

@@ -10,7 +10,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // movedFromOf lists the entries that a guest has left behind under its earlier VMIDs, an ID on each line.
@@ -135,7 +135,7 @@ func (b Bin) LeftBehind(vmid uint32) (all []Entry, err error) {
 		if failure == nil && e.MovedTo == vmid {
 			all = append(all, e)
 		}
-		err = errors.Join(err, draft.IgnoreMissing(failure))
+		err = errors.Join(err, pvefs.IgnoreMissing(failure))
 	}
 	return all, err
 }
@@ -227,7 +227,7 @@ func (b Bin) transfer(e Entry, to layout.Guest) error {
 		}
 		_, err = b.Update(e, func(e *Entry) { e.Memberships, e.Copies = nil, nil })
 	}
-	return draft.IgnoreMissing(err)
+	return pvefs.IgnoreMissing(err)
 }
 
 // ForgetLeftBehind ends the renumbering of a guest. An entry stays if it lists a volume that the

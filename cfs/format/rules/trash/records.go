@@ -10,7 +10,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/rules/attachment"
 	"etcpve/cfs/layout"
-	"etcpve/cfs/layout/draft"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // replicationRecords returns a guest's own records without its inventory, which has a serial to raise.
@@ -29,7 +29,7 @@ func (b Bin) storeRecords(e Entry) error {
 		if failure == nil {
 			failure = b.Files.Remove(r.Path(e.VMID))
 		}
-		err = errors.Join(err, draft.IgnoreMissing(failure))
+		err = errors.Join(err, pvefs.IgnoreMissing(failure))
 	}
 	return err
 }

@@ -7,11 +7,12 @@ import (
 
 	"etcpve/cfs/format/rules/attachment"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestTheDivergedVolumesOfADestroyedGuestStayInTheTrash(t *testing.T) {
 	const record = `{"node":"n1","copies":{"n2":{"disks":{"scsi0":{"volume":"own:100/vm-100-disk-0.raw"}}}},"kept":{"n2":["own:100/vm-100-diverged-a.raw"]}}`
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	destroyed := Entry{Guest: layout.Guest{VMID: 100, Node: "n1", Kind: layout.QEMU}, Copies: attachment.Copies([]byte(record))}
 	if err := Dir(t.Context(), tree).listCopies(destroyed, true); err != nil {
 		t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 func TestRestrictionsOfDeletedGroupsAndPoolsFollowAGuest(t *testing.T) {
@@ -17,7 +18,7 @@ func TestRestrictionsOfDeletedGroupsAndPoolsFollowAGuest(t *testing.T) {
 		{Object: "group:ext", Deleted: 1, Replaced: 2, Members: []string{"ann@pve"}, Entries: []kept.Entry{"acl:1:/vms/100:@ext:NoAccess"}},
 		{Object: "pool:hid", Deleted: 1, Members: []string{"/vms/100"}, Entries: []kept.Entry{"acl:1:/pool/hid:ann@pve:NoAccess"}},
 	}}
-	tree := t.TempDir()
+	tree := pvefs.At(t.TempDir())
 	bin := Dir(t.Context(), tree)
 	if err := errors.Join(bin.Files.MakeDir("priv"), bin.Files.MakeDir(kept.Dir), bin.replace(kept.AccessFile, records.Bytes()), bin.replace(user.File, []byte(users))); err != nil {
 		t.Fatal(err)

@@ -1,20 +1,20 @@
-package draft
+package pvefs
 
 import "context"
 
-// A CheckFunc refuses a change of the file at path.
-type CheckFunc func(path string, before, after []byte) error
+// A CheckFunc refuses a change of a file.
+type CheckFunc func(tree Tree, name string, before, after []byte) error
 
 type checkKey struct{}
 
 // WithCheck returns a context in which Edit saves only what check accepts, and what the
 // checks of ctx accept.
 func WithCheck(ctx context.Context, check CheckFunc) context.Context {
-	return context.WithValue(ctx, checkKey{}, CheckFunc(func(path string, before, after []byte) error {
-		if err := Check(ctx, path, before, after); err != nil {
+	return context.WithValue(ctx, checkKey{}, CheckFunc(func(tree Tree, name string, before, after []byte) error {
+		if err := tree.Check(ctx, name, before, after); err != nil {
 			return err
 		}
-		return check(path, before, after)
+		return check(tree, name, before, after)
 	}))
 }
 
@@ -24,9 +24,9 @@ func WithoutChecks(ctx context.Context) context.Context {
 }
 
 // Check applies the checks of a context, if it has any.
-func Check(ctx context.Context, path string, before, after []byte) error {
+func (t Tree) Check(ctx context.Context, name string, before, after []byte) error {
 	if check, ok := ctx.Value(checkKey{}).(CheckFunc); ok {
-		return check(path, before, after)
+		return check(t, name, before, after)
 	}
 	return nil
 }

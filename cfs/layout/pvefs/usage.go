@@ -1,4 +1,4 @@
-package treefile
+package pvefs
 
 import (
 	"fmt"
@@ -10,10 +10,10 @@ import (
 // Usage is how much of its two limits the tree has used.
 type Usage struct{ Bytes, Files uint64 }
 
-// UsageOf measures a mounted tree. It returns false for any other directory.
-func UsageOf(tree string) (Usage, bool) {
+// Usage measures the tree. It returns false if nothing is mounted.
+func (t Tree) Usage() (Usage, bool) {
 	var fs syscall.Statfs_t
-	if syscall.Statfs(tree, &fs) != nil || fs.Blocks*uint64(fs.Bsize) != layout.MaxTotal || fs.Files != layout.MaxInodes {
+	if syscall.Statfs(t.dir, &fs) != nil || fs.Blocks*uint64(fs.Bsize) != layout.MaxTotal || fs.Files != layout.MaxInodes {
 		return Usage{}, false
 	}
 	return Usage{(fs.Blocks - fs.Bfree) * uint64(fs.Bsize), fs.Files - fs.Ffree}, true

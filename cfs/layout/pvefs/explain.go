@@ -1,15 +1,11 @@
-package draft
+package pvefs
 
 import (
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
-
-	"etcpve/cfs/layout/treefile"
 )
 
 // An explained is an error of the cluster file system with its reason, which an errno cannot carry.
@@ -27,7 +23,7 @@ func Explain(err error) error {
 	if _, done := errors.AsType[*explained](err); done || err == nil {
 		return err
 	}
-	if call, ok := treefile.FailedCall(err); ok {
+	if call, ok := FailedCall(err); ok {
 		return explain(call.Path, err)
 	}
 	return err
@@ -43,28 +39,28 @@ func explain(path string, err error) error {
 	if !invalid && !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EACCES) && !errors.Is(err, syscall.EINPROGRESS) {
 		return err
 	}
-	tree, ok := treefile.RootOf(path)
+	tree, ok := Containing(path)
 	switch {
 	case !ok:
 	case invalid:
-		if reason := lastRefusal(tree, strings.TrimPrefix(path, tree+"/")); reason != "" {
+		if reason := tree.lastRefusal(strings.TrimPrefix(path, tree.dir+"/")); reason != "" {
 			return &explained{reason, err}
 		}
 	case errors.Is(err, syscall.ENOSPC):
-		if usage, isMounted := treefile.UsageOf(tree); isMounted && usage.Percent() >= nearlyFull {
-			return &explained{fmt.Sprintf("cannot save %s: no space left on device: %s is full (%s); delete files that do not belong there", path, tree, usage), err}
+		if usage, isMounted := tree.Usage(); isMounted && usage.Percent() >= nearlyFull {
+			return &explained{fmt.Sprintf("cannot save %s: no space left on device: %s is full (%s); delete files that do not belong there", path, tree.dir, usage), err}
 		}
 	case errors.Is(err, syscall.EINPROGRESS):
 		return &explained{"the cluster has not confirmed the change - no quorum? It may still be applied; check " + path, err}
-	case treefile.IsDueToQuorum(tree, err):
+	case tree.IsDueToQuorum(err):
 		return &explained{"cluster not ready - no quorum?", err}
 	}
 	return err
 }
 
 // lastRefusal returns the newest line of .rejected about a file, as "FILE:LINE:COLUMN: KEY: REASON".
-func lastRefusal(tree, name string) string {
-	text, _ := os.ReadFile(filepath.Join(tree, ".rejected")) // without it no reason is known
+func (t Tree) lastRefusal(name string) string {
+	text, _ := t.ReadFile(".rejected") // without it no reason is known
 	for _, line := range slices.Backward(strings.Split(string(text), "\n")) {
 		if fields := strings.SplitN(line, " ", 3); len(fields) == 3 && strings.HasPrefix(fields[2], name+":") {
 			return fields[2]

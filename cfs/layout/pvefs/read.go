@@ -1,4 +1,4 @@
-package treefile
+package pvefs
 
 import (
 	"io/fs"

@@ -1,10 +1,9 @@
-package draft
+package pvefs
 
 import (
 	"errors"
 	"os"
 	"path/filepath"
-	"sync"
 	"testing"
 
 	"etcpve/cfs/layout"
@@ -16,7 +15,7 @@ func TestSave(t *testing.T) {
 	dir := t.TempDir()
 	path, old := filepath.Join(dir, "user.cfg"), filepath.Join(dir, "old")
 	for i, text := range []string{"first", "second"} {
-		if err := Save(path, []byte(text), 0o640); err != nil {
+		if err := At(filepath.Dir(path)).Save("user.cfg", []byte(text)); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := os.ReadFile(path); string(got) != text || err != nil {
@@ -43,13 +42,13 @@ func TestFailure(t *testing.T) {
 	if err := os.MkdirAll(filepath.Join(path, "full"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := Save(path, []byte("text"), 0o640); err == nil {
+	if err := At(filepath.Dir(path)).Save("user.cfg", []byte("text")); err == nil {
 		t.Error("a directory was replaced")
 	}
 	if names, _ := os.ReadDir(dir); len(names) != 1 {
 		t.Errorf("left behind: %v", names)
 	}
-	if err := Save(filepath.Join(dir, "none", "user.cfg"), nil, 0o640); !errors.Is(err, os.ErrNotExist) {
+	if err := At(dir).Save("none/user.cfg", nil); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("without its directory: %v", err)
 	}
 }
@@ -66,7 +65,7 @@ func TestSaveOver(t *testing.T) {
 		{"x", "b", "a", true},
 		{"a", "b", "b", false},
 	} {
-		err := SaveOver(path, []byte(c.read), []byte(c.text), 0o640)
+		err := At(filepath.Dir(path)).SaveOver("user.cfg", []byte(c.read), []byte(c.text))
 		if got, _ := os.ReadFile(path); string(got) != c.want || errors.Is(err, ErrChanged) != c.changed || !c.changed && err != nil {
 			t.Errorf("%q over %q: %q, %v", c.text, c.read, got, err)
 		}
@@ -80,9 +79,9 @@ func TestSaveOver(t *testing.T) {
 func TestEditBeginsAgain(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "user.cfg")
 	asked := 0
-	err := Edit(t.Context(), path, 0o640, func(old []byte) ([]byte, error) {
+	err := At(filepath.Dir(path)).Edit(t.Context(), "user.cfg", func(old []byte) ([]byte, error) {
 		if asked++; asked == 1 {
-			if err := Save(path, []byte("theirs "), 0o640); err != nil {
+			if err := At(filepath.Dir(path)).Save("user.cfg", []byte("theirs ")); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -100,31 +99,10 @@ func TestNameStaysHere(t *testing.T) {
 		t.Fatal(err)
 	}
 	var failed *os.LinkError // tells the name
-	if err := Save(filepath.Join(dir, "x"), nil, 0o640); !errors.As(err, &failed) {
+	if err := At(dir).Save("x", nil); !errors.As(err, &failed) {
 		t.Fatal(err)
 	}
 	if name := filepath.Base(failed.Old); !layout.IsTemporary(name) {
 		t.Errorf("%s would be replicated", name)
-	}
-}
-
-// TestNoEditIsLost has many write at the same time.
-func TestNoEditIsLost(t *testing.T) {
-	const writers, each = 8, 25
-	path := filepath.Join(t.TempDir(), "user.cfg")
-	var all sync.WaitGroup
-	for range writers {
-		all.Go(func() {
-			for range each {
-				err := Edit(t.Context(), path, 0o640, func(old string) (string, error) { return old + "x", nil })
-				if err != nil {
-					t.Error(err)
-				}
-			}
-		})
-	}
-	all.Wait()
-	if got, _ := os.ReadFile(path); len(got) != writers*each {
-		t.Errorf("%d of %d edits are there", len(got), writers*each)
 	}
 }

@@ -1,4 +1,4 @@
-package treefile
+package pvefs
 
 import (
 	"errors"
@@ -17,14 +17,14 @@ import (
 // executing a file, are refused with quorum too.
 var changingCalls = []string{"open", "write", "truncate", "sync", "close", "mkdir", "remove", "rename"}
 
-// RootOf returns the root of the cluster file system that path is in.
-func RootOf(path string) (tree string, ok bool) {
-	for tree = filepath.Dir(path); tree != filepath.Dir(tree); tree = filepath.Dir(tree) {
-		if _, err := os.Stat(filepath.Join(tree, ".members")); err == nil {
-			return tree, true
+// Containing returns the cluster file system that a path is in.
+func Containing(path string) (Tree, bool) {
+	for dir := filepath.Dir(path); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if _, err := os.Stat(filepath.Join(dir, ".members")); err == nil {
+			return At(dir), true
 		}
 	}
-	return "", false
+	return Tree{}, false
 }
 
 // FailedCall returns the call and the file that err is about. The file of a rename is its target.
@@ -35,43 +35,43 @@ func FailedCall(err error) (call *fs.PathError, ok bool) {
 	return errors.AsType[*fs.PathError](err)
 }
 
-// IsDueToQuorum reports whether the cluster file system at tree has refused a change for lack of quorum.
-func IsDueToQuorum(tree string, err error) bool {
+// IsDueToQuorum reports whether the tree has refused a change for lack of quorum.
+func (t Tree) IsDueToQuorum(err error) bool {
 	if !errors.Is(err, unix.EACCES) {
 		return false
 	}
-	return provesLostQuorum(tree, err) || IsReadOnly(tree)
+	return t.provesLostQuorum(err) || t.IsReadOnly()
 }
 
-// IsReadOnly reports whether a tree has no quorum now.
-func IsReadOnly(tree string) bool {
-	nodes, err := statNodes(tree)
+// IsReadOnly reports whether the tree has no quorum now.
+func (t Tree) IsReadOnly() bool {
+	nodes, err := t.statNodes()
 	return err == nil && !hasWriteBits(nodes)
 }
 
-// IsWritable reports whether a directory of a tree takes changes now: it exists, and the tree has quorum.
-func IsWritable(dir string) bool {
-	info, err := StatNow(dir)
+// IsWritable reports whether a directory takes changes now: it exists, and the tree has quorum.
+func (t Tree) IsWritable(dir string) bool {
+	info, err := t.Immediate().Stat(dir)
 	return err == nil && info.Mode()&writeBits != 0
 }
 
 // provesLostQuorum reports whether err can have no other cause, even if the quorum is back by now.
 // With quorum, pmxcfs returns EACCES to root only for virtual files and locks.
-func provesLostQuorum(tree string, err error) bool {
+func (t Tree) provesLostQuorum(err error) bool {
 	call, ok := FailedCall(err)
 	if !ok || !errors.Is(call.Err, unix.EACCES) || !slices.Contains(changingCalls, call.Op) {
 		return false
 	}
-	name, isInTree := strings.CutPrefix(call.Path, filepath.Clean(tree)+"/")
+	name, isInTree := strings.CutPrefix(call.Path, filepath.Clean(t.dir)+"/")
 	isOrdinary := !strings.HasPrefix(name, ".") && !layout.IsBelowLocks(name)
 	return isInTree && isOrdinary && os.Geteuid() == 0
 }
 
 // statNodes asks pmxcfs itself for the directory "nodes". The kernel's cache outlives the daemon, and
 // lags behind a change of the quorum.
-func statNodes(tree string) (nodes unix.Statx_t, err error) {
+func (t Tree) statNodes() (nodes unix.Statx_t, err error) {
 	_, err = retryInterrupted(func() (int, error) {
-		return 0, unix.Statx(unix.AT_FDCWD, filepath.Join(tree, "nodes"), unix.AT_STATX_FORCE_SYNC, unix.STATX_MODE|unix.STATX_MNT_ID_UNIQUE, &nodes)
+		return 0, unix.Statx(unix.AT_FDCWD, t.Path("nodes"), unix.AT_STATX_FORCE_SYNC, unix.STATX_MODE|unix.STATX_MNT_ID_UNIQUE, &nodes)
 	})
 	return nodes, err
 }
