@@ -2,9 +2,7 @@ package gitops
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"net/http"
 	"os"
@@ -162,11 +160,4 @@ func (a *Agent) stopFollowing(context.Context, *method.Call) error {
 		return err
 	}
 	return a.saveCredential(gitcall.TokenFile, "")
-}
-
-func removeIfPresent(path string) error {
-	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
 }

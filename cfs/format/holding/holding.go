@@ -152,9 +152,6 @@ func Read(v *view.View, vmid uint32) (Record, error) {
 	return Parse([]byte(text)).InForce(v)
 }
 
-// Load is Read for a file system.
-func Load(tree fs.FS, vmid uint32) (Record, error) { return Read(view.New(tree), vmid) }
-
 // All returns the records that are in force, by VMID.
 func All(tree fs.FS) (map[uint32]Record, error) {
 	v := view.New(tree)
