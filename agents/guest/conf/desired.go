@@ -18,7 +18,7 @@ import (
 // Watch makes the VMIDs of the node's guests the keys of an agent.
 func (f Files) Watch() reconcile.Watch {
 	dir := "nodes/" + f.Node + "/" + f.Kind.Dir()
-	return reconcile.Watch{Dir: dir, Key: func(name string) (string, bool) {
+	return reconcile.Watch{Dir: dir, OwnsStatus: true, Key: func(name string) (string, bool) {
 		g, ok := layout.GuestOf(dir + "/" + name)
 		return fmt.Sprint(g.VMID), ok
 	}}

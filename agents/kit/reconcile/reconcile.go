@@ -32,6 +32,10 @@ type Watch struct {
 	// Unlisted says that other sources have all those keys: the directory is only watched.
 	Unlisted bool
 
+	// OwnsStatus says that only this agent reports on the directory's files. Their status files then name keys too,
+	// so a new agent removes one whose subject has disappeared since the last agent ended.
+	OwnsStatus bool
+
 	// KeepsBackoff says that a change there does not end the wait of a key that has failed. It is for
 	// files that the failing attempt itself changes, which would otherwise be repeated without a pause.
 	KeepsBackoff bool
@@ -226,6 +230,10 @@ func (l *Loop) namedKeys() (keys []string, err error) {
 		entries, e := l.Tree.ReadDir(w.Dir)
 		if e != nil && !os.IsNotExist(e) {
 			err = e
+		}
+		if w.OwnsStatus {
+			reported, _ := l.Tree.ReadDir(filepath.Join(statusDir, w.Dir)) // missing until something is reported
+			entries = append(entries, reported...)
 		}
 		for _, entry := range entries {
 			if key, ok := keyOf(w, entry.Name()); ok {

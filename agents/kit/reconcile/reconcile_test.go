@@ -161,6 +161,19 @@ func eventually(t *testing.T, what string, ok func() bool) {
 	}
 }
 
+func TestANewAgentRemovesTheStatusOfWhatHasDisappeared(t *testing.T) {
+	tree := pvefs.At(newMount(t))
+	write(t, tree, ".status/lamps/1", "state: applied\nlit: on\n")
+	hasStatus := func() bool { return Read(tree, "lamps/1").Value("lit") != "" }
+	if !hasStatus() {
+		t.Fatal("the earlier agent's status is not shown")
+	}
+	a, o := newLamp(tree)
+	o.Watches[0].OwnsStatus = true
+	start(t, a, o)
+	eventually(t, "the removal of the status", func() bool { return !hasStatus() })
+}
+
 func TestFilesAreFollowed(t *testing.T) {
 	tree := pvefs.At(newTree(t, "lamps"))
 	write(t, tree, "lamps/1", "old")
