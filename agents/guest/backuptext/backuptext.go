@@ -191,8 +191,11 @@ const maxRounds = 100
 
 func (f *Files) checkFirewall(path, rules string) error {
 	for round := 0; ; round++ {
-		refused, _ := format.Check(path, []byte(rules))
+		refused, warnings := format.Check(path, []byte(rules))
 		if len(refused) == 0 {
+			for _, warning := range warnings {
+				f.Warnings = append(f.Warnings, warning.Error())
+			}
 			f.Firewall = rules
 			return nil
 		}

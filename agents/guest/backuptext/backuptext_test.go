@@ -62,6 +62,13 @@ func TestAFirewallThatLosesALineLocksItsGuest(t *testing.T) {
 	}
 }
 
+func TestARuleWithAnUnknownMacroIsReported(t *testing.T) {
+	f, err := restoreWith(layout.LXC, "start").Check("", "[RULES]\nIN HTTPs2(ACCEPT)\n")
+	if err != nil || len(f.Warnings) == 0 || !strings.Contains(f.Warnings[0], "100.fw:2") || !strings.Contains(f.Warnings[0], "HTTPs2") {
+		t.Errorf("got %+v and %v, want a warning that names the line and the macro", f, err)
+	}
+}
+
 func TestOnlyRootRestoresUnknownPartsAndValues(t *testing.T) {
 	const config = "meta: ctime=1,future=1\nnet0: virtio,future=1\nostype: win12\n"
 	r := restoreWith(layout.QEMU, "start")
