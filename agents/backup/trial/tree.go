@@ -111,7 +111,7 @@ func (t Trials) populate(n Node, scratch, archive string) error {
 			return err
 		}
 	}
-	return os.WriteFile(n.Tree.Path(storage.File), []byte(text), 0o640)
+	return n.Tree.Write(storage.File, []byte(text))
 }
 
 // copySecrets gives the node the passwords and keys of a storage, and the identities by which it is recognized.
@@ -127,7 +127,7 @@ func (t Trials) copySecrets(n Node, id string) error {
 			if err != nil {
 				return err
 			}
-			if err := errors.Join(n.Tree.MkdirAll(filepath.Dir(name)), os.WriteFile(n.Tree.Path(name), content, 0o600)); err != nil {
+			if err := errors.Join(n.Tree.MkdirAll(filepath.Dir(name)), n.Tree.Write(name, content)); err != nil {
 				return err
 			}
 		}

@@ -113,7 +113,7 @@ func NewLoop[D, O any, A Action](agent Agent[D, O, A], o Options) *Loop {
 	log := o.Log.With("agent", o.Name)
 	l := &Loop{Options: o, inputs: newInputs()}
 	l.status = &published{Publisher: Publisher{Tree: o.Tree, Node: o.Node}, log: log, others: map[string]others{}, last: map[string]lastReport{}}
-	r := &runner[D, O, A]{agent: agent, planned: view.Of(o.Tree), tree: tree{root: o.Tree, node: o.Node}, status: l.status, log: log, rounds: orDefault(o.MaxRounds, maxRounds), early: o.ReportEarly}
+	r := &runner[D, O, A]{agent: agent, planned: view.Of(o.Tree), tree: o.Tree, node: o.Node, status: l.status, log: log, rounds: orDefault(o.MaxRounds, maxRounds), early: o.ReportEarly}
 	if l.runner, r.watched = r, r.planned; o.CacheFiles {
 		l.cache = &fileCache{FS: o.Tree, files: map[string]cachedFile{}}
 		r.watched, r.planned = view.New(l.cache), view.New(cachePeeker{l.cache})

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -28,7 +27,8 @@ type runner[D, O any, A Action] struct {
 	agent   Agent[D, O, A]
 	watched *view.View // for real runs: the tree, through the loop's cache if it has one
 	planned *view.View // for plans: the same, but it adds nothing to the cache
-	tree    tree
+	tree    pvefs.Tree
+	node    string
 	status  *published
 	log     *slog.Logger
 	rounds  int
@@ -156,13 +156,13 @@ func (r *runner[D, O, A]) observe(ctx context.Context, key string, desired D) (O
 // desired reads the files between two looks at the tree: while the tree is not
 // mounted, an absent file says nothing about what is desired.
 func (r *runner[D, O, A]) desired(v *view.View, key string) (desired D, err error) {
-	if err = r.tree.present(); err != nil {
+	if err = r.tree.CheckMounted(r.node); err != nil {
 		return desired, err
 	}
 	if desired, err = recovering(r.log, key, func() (D, error) { return r.agent.Desired(v, key) }); err != nil {
 		return desired, err
 	}
-	return desired, r.tree.present()
+	return desired, r.tree.CheckMounted(r.node)
 }
 
 func (r *runner[D, O, A]) apply(ctx context.Context, key string, plan []A) (err error) {
@@ -192,18 +192,4 @@ func texts[A fmt.Stringer](plan []A) (out []string) {
 		out = append(out, action.String())
 	}
 	return out
-}
-
-// A tree knows how to tell a mounted cluster file system, or a directory laid
-// out like one, from the empty directory it is mounted on.
-type tree struct {
-	root pvefs.Tree
-	node string
-}
-
-func (t tree) present() error {
-	if _, err := t.root.Stat(filepath.Join("nodes", t.node)); err != nil {
-		return fmt.Errorf("%s: no cluster file system with node %s is mounted here: %w", t.root.Dir(), t.node, err)
-	}
-	return nil
 }
