@@ -122,10 +122,9 @@ func (f Face) run(ctx context.Context, c *cli.Call, m *method.Method, way Way, v
 			values[name] = value
 		}
 	}
-	lists := maps.Clone(c.Lists)
 	for name := range m.Keys {
 		if strings.Contains(m.Tool, "<"+name+"...>") && len(c.Rest) > 0 {
-			values[name], lists[name] = strings.Join(c.Rest, ","), c.Rest
+			values[name] = strings.Join(c.Rest, ",")
 			if err := m.Keys[name].Check(values[name]); err != nil {
 				return cli.Refused(name, err.Error())
 			}
@@ -157,7 +156,7 @@ func (f Face) run(ctx context.Context, c *cli.Call, m *method.Method, way Way, v
 		}
 	}
 	screen := NewScreen(c.Out)
-	answer, err := ask(ctx, m, values, lists, c, screen.Line)
+	answer, err := ask(ctx, m, values, c, screen.Line)
 	screen.Close()
 	switch {
 	case err != nil:
@@ -175,12 +174,12 @@ func (f Face) run(ctx context.Context, c *cli.Call, m *method.Method, way Way, v
 // Ask uses a method as root, who has a shell and is asked for no privileges. A task is
 // not waited for.
 func Ask(ctx context.Context, m *method.Method, values schema.Values, c *cli.Call) (any, error) {
-	return ask(ctx, m, values, c.Lists, c, nil)
+	return ask(ctx, m, values, c, nil)
 }
 
-func ask(ctx context.Context, m *method.Method, values schema.Values, lists map[string][]string, c *cli.Call, line func(string)) (any, error) {
+func ask(ctx context.Context, m *method.Method, values schema.Values, c *cli.Call, line func(string)) (any, error) {
 	given := slices.DeleteFunc(slices.Clone(c.Given), func(name string) bool { _, taken := values[name]; return !taken })
-	call := &method.Call{Caller: method.Administrator, Rights: method.All{}, Values: values, Lists: lists, Given: given,
+	call := &method.Call{Caller: method.Administrator, Rights: method.All{}, Values: values, Lists: maps.Clone(c.Lists), Given: given,
 		Warn: func(text string) { fmt.Fprintln(c.Err, text) }, Line: line}
 	m.ResolveEmpty(call)
 	m.DropMasks(call)

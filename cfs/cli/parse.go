@@ -145,7 +145,7 @@ func (c *Command) option(given string) (name, problem string) {
 	return "", fmt.Sprintf("Option %s is ambiguous (%s)", given, strings.Join(match, ", "))
 }
 
-// set takes the value of an option. Lists may be given piece by piece.
+// set takes the value of an option. The values of a repeated list or array are joined by commas, as in the API.
 func (c *Call) set(name string, rule *schema.Property, value string) error {
 	if rule.Type == "boolean" {
 		truth, ok := schema.ParseBool(value)
@@ -157,7 +157,8 @@ func (c *Call) set(name string, rule *schema.Property, value string) error {
 	if rule.Type == "array" {
 		c.Lists[name] = append(c.Lists[name], value)
 	}
-	if before, twice := c.Values[name]; twice && strings.HasSuffix(rule.Format.Name, "-list") {
+	isRepeatable := rule.Type == "array" || strings.HasSuffix(rule.Format.Name, "-list")
+	if before, twice := c.Values[name]; twice && isRepeatable {
 		value = before + "," + value
 	} else if !twice {
 		c.Given = append(c.Given, name)
@@ -209,10 +210,7 @@ func (c *Command) check(call *Call) error {
 		case rule == nil, given && value == "" && slices.Contains(c.Prompt, name): // it will be asked for
 		case given && value == "" && c.TakesEmpty && c.Options[name] != nil && bool(rule.Optional):
 		case given:
-			if c.TakesUnknownParts {
-				value = rule.WithoutUnknownParts(value)
-			}
-			if err := rule.Check(value); err != nil {
+			if err := c.checkValues(rule, call.parts(name)); err != nil {
 				refused = append(refused, name+": "+strings.TrimSpace(err.Error()))
 				hints = append(hints, hintsFor(name, rule, err)...)
 			}
@@ -225,6 +223,27 @@ func (c *Command) check(call *Call) error {
 	}
 	if refused != nil {
 		return &usageError{message: "Parameter verification failed.\n" + strings.Join(refused, "\n"), hints: hints}
+	}
+	return nil
+}
+
+// parts returns the items of an array, or else the one value of a parameter.
+func (c *Call) parts(name string) []string {
+	if items := c.Lists[name]; items != nil {
+		return items
+	}
+	return []string{c.Values[name]}
+}
+
+// checkValues returns why a rule refuses one of the values.
+func (c *Command) checkValues(rule *schema.Property, values []string) error {
+	for _, value := range values {
+		if c.TakesUnknownParts {
+			value = rule.WithoutUnknownParts(value)
+		}
+		if err := rule.Check(value); err != nil {
+			return err
+		}
 	}
 	return nil
 }

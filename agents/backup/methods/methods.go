@@ -127,7 +127,7 @@ func (d domain) verify(ctx context.Context, c *method.Call) (any, error) {
 // settings are those of a call, as a job has them.
 func settings(c *method.Call) map[string]string {
 	all := maps.Clone(map[string]string(c.Values))
-	if list := c.Lists["exclude-path"]; len(list) > 0 {
+	if list := c.Parts("exclude-path"); len(list) > 0 {
 		all["exclude-path"] = strings.Join(list, "\n")
 	}
 	return all

@@ -63,7 +63,7 @@ type Call struct {
 	Caller Caller
 	Rights Rights
 	Values schema.Values       // truths are 0 or 1
-	Lists  map[string][]string // the parts of what was given as a list
+	Lists  map[string][]string // the items of arrays, which Values has joined by commas; use Parts
 	Given  []string            // names, in the order in which somebody wrote them, if that is known
 	From   string              // address of whoever asks; "" for who has a shell
 	Site   string              // under which whoever asks knows this server: https://HOST:PORT
@@ -114,7 +114,7 @@ func (c *Call) Names() []string {
 // once, and not by a task of the node's agents, which need not run.
 func (c *Call) Shell() bool { _, ok := c.Rights.(All); return ok }
 
-// Parts are the values of a parameter that can be given several times.
+// Parts returns the items of an array, or else the one value of a parameter, or nil if it was not given.
 func (c *Call) Parts(name string) []string {
 	if list := c.Lists[name]; list != nil {
 		return list
@@ -198,15 +198,21 @@ func (m *Method) Accept(c *Call) error {
 	maps.DeleteFunc(values, func(name, value string) bool {
 		return value == "" && m.Keys[name] != nil && bool(m.Keys[name].Optional)
 	})
-	for name, parts := range c.Lists {
-		if rule := m.Keys[name]; rule != nil && rule.Type == "array" && len(parts) > 0 {
-			for _, part := range parts[1:] {
-				if err := rule.Check(part); err != nil {
-					return BadParameter(map[string]string{name: err.Error()})
-				}
-			}
-			values[name] = parts[0]
+	for name, items := range c.Lists {
+		rule := m.Keys[name]
+		if rule == nil || len(items) == 0 {
+			continue
 		}
+		if rule.Type != "array" { // HTTP lets a client repeat any parameter
+			delete(c.Lists, name)
+			continue
+		}
+		for _, item := range items[1:] {
+			if err := rule.Check(item); err != nil {
+				return BadParameter(map[string]string{name: err.Error()})
+			}
+		}
+		values[name] = items[0]
 	}
 	for name, value := range values {
 		if rule := m.Keys[name]; rule != nil && m.HasPart != nil {

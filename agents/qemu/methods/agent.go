@@ -62,7 +62,7 @@ func (d domain) agents() []method.Method {
 			}),
 			Keys: schema.Keys{"command": schema.Choice(commands()...).Must().Help("The guest agent command to run.")}},
 		{At: "POST" + below + "/exec", Text: "Run a program in the guest through the QEMU guest agent.", Needs: method.On("/vms/{vmid}", anything), Do: d.agent(run), Keys: schema.Keys{
-			"command":    text("The program and its arguments, as a list."),
+			"command":    {Type: "array", Items: schema.Text(), Description: "The program and its arguments. Repeat the parameter for each of them."},
 			"input-data": schema.Text().Long(64 << 10).Help("Data to pass to the program's standard input."),
 		}},
 		{At: "GET" + below + "/exec-status", Tool: "qm guest exec-status <vmid> <pid>", Text: "Show the exit status and output of a program that was started through the guest agent.", Needs: method.On("/vms/{vmid}", anything),
@@ -130,8 +130,8 @@ func run(ctx context.Context, a *guests.Asked, c *agentchannel.Channel) (any, er
 	if text, ok := a.Values["input-data"]; ok {
 		input = []byte(text)
 	}
-	argv := a.Lists["command"]
-	if len(argv) == 0 {
+	argv := a.Parts("command")
+	if len(argv) == 0 || argv[0] == "" {
 		return nil, method.BadParameter(map[string]string{"command": "no program given"})
 	}
 	pid, err := c.Exec(ctx, argv, input)

@@ -29,6 +29,7 @@ import (
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/guestlist"
+	"etcpve/fixtures/loopback"
 )
 
 // Headers by which callers show who they are: root, and ann@pve, who may do with VM 100
@@ -135,7 +136,20 @@ type Server struct {
 // Serve serves methods until the end of the test. Each of with may change the options.
 func (s *Tree) Serve(methods []method.Method, with ...func(*rest.Options)) *Server {
 	s.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	return s.serveAt("127.0.0.1:0", methods, with...)
+}
+
+// ServeForPeers is Serve at the address at which other nodes of the tree look for n1.
+func (s *Tree) ServeForPeers(methods []method.Method) *Server {
+	s.Helper()
+	ip := loopback.Address(1).String()
+	s.Put(".members", `{"nodename":"n1","version":1,"nodelist":{"n1":{"id":1,"online":1,"ip":"`+ip+`"}}}`)
+	return s.serveAt(net.JoinHostPort(ip, endpoint.Port), methods)
+}
+
+func (s *Tree) serveAt(address string, methods []method.Method, with ...func(*rest.Options)) *Server {
+	s.Helper()
+	l, err := net.Listen("tcp", address)
 	s.Must(err)
 	o := rest.Options{Tree: s.Mount, Node: "n1", Who: s.Who, Methods: methods, Log: slog.New(slog.DiscardHandler)}
 	for _, change := range with {

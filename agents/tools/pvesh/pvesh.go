@@ -69,16 +69,15 @@ func New(p Node) *cli.Tool {
 	return t
 }
 
-// further are the parameters of the method that arguments name, but for those that its
-// path has.
+// further returns the parameters of the method whose path is among the arguments, except those in the path.
+// Options and their values may come before it.
 func (p Node) further(verb string, args []string) schema.Keys {
 	for _, arg := range args {
-		if !strings.HasPrefix(arg, "-") {
-			m, _ := method.Resolve(p.Methods, verb, arg)
-			if m == nil {
-				return nil
-			}
+		if m, _ := method.Resolve(p.Methods, verb, arg); m != nil {
 			return m.Keys.Without(method.Names(m.Path())...)
+		}
+		if strings.HasPrefix(arg, "/") {
+			break
 		}
 	}
 	return nil

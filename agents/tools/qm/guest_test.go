@@ -1,17 +1,22 @@
 package qm
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/method"
 	"etcpve/agents/qemu/machine/cmdline"
+	"etcpve/agents/tools/pvesh"
+	"etcpve/fixtures/await"
 	"etcpve/fixtures/system"
 )
 
@@ -40,6 +45,26 @@ func newAgentGuest(t *testing.T) Node {
 			t.Fatalf("%s does not answer: %s", program, got)
 		}
 	}
+}
+
+func TestPveshRunsAProgramInAGuest(t *testing.T) {
+	system.Test(t)
+	p := newAgentGuest(t)
+	ofAPI := slices.DeleteFunc(p.methods(), func(m method.Method) bool { return m.At == "" })
+	tool := pvesh.New(pvesh.Node{Tree: p.Tree, Node: p.Node, Methods: ofAPI})
+	call := func(args ...string) string {
+		var out strings.Builder
+		tool.Run(t.Context(), append(args, "--output-format", "json"), nil, &out, &out)
+		return out.String()
+	}
+	answer := call("create", "/nodes/n1/qemu/101/agent/exec", "--command", "sh", "--command", "-c", "--command", "echo a,b c")
+	var started struct{ PID int }
+	if err := json.Unmarshal([]byte(answer), &started); err != nil {
+		t.Fatalf("got %q, want a process ID", answer)
+	}
+	await.Contains(t, "the program's status", func() string {
+		return call("get", "/nodes/n1/qemu/101/agent/exec-status", "--pid", fmt.Sprint(started.PID))
+	}, `"out-data":"a,b c\n"`)
 }
 
 func TestGuestCommands(t *testing.T) {

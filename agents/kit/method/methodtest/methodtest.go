@@ -132,6 +132,8 @@ func differInParameter(at string, own *schema.Property, want schema.Property) (l
 	switch {
 	case own == nil:
 		return []string{at + " is missing"}
+	case (own.Type == "array") != (want.Type == "array"): // only an array keeps its items apart
+		return []string{at + " has the type " + own.Type}
 	case own.Optional != want.Optional:
 		lines = append(lines, fmt.Sprintf("%s is optional: %v", at, own.Optional))
 	case want.Type == "boolean" && isOn(want.Default) && !isOn(own.Default): // a form would show it as off

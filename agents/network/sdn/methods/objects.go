@@ -176,9 +176,6 @@ func (d domain) locked(edit change) func(context.Context, *method.Call) (any, er
 		own := *c
 		own.Values, own.Given = maps.Clone(c.Values), nil
 		delete(own.Values, "lock-token")
-		if deleted := c.Parts("delete"); deleted != nil {
-			own.Values["delete"] = strings.Join(deleted, ",")
-		}
 		err := apply.WithToken(ctx, d.Tree, c.Values["lock-token"], func(ctx context.Context) error {
 			return edit(pvefs.WithCheck(ctx, checkSyntax), &own)
 		})
