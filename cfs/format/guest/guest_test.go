@@ -172,6 +172,11 @@ func TestUpdateTouchesOnlyWhatChanged(t *testing.T) {
 			"memory: 1024\r\nzzz: kept\nname:x\n",
 		},
 		{
+			"a changed key that is there twice gets one line", "cores: 1\nonboot: 1\ncores: 2\nonboot: 1\n",
+			func(c *Config) { c.Main.Set("onboot", "0") },
+			"cores: 1\ncores: 2\nonboot: 0\n",
+		},
+		{
 			"a new setting goes where it sorts", "#text\nacpi: 1\nmemory: 512\n",
 			func(c *Config) { c.Main.Set("cores", "2") },
 			"#text\nacpi: 1\ncores: 2\nmemory: 512\n",

@@ -186,17 +186,19 @@ func (e *editor) effective(body []text.Line) map[string]int {
 	return at
 }
 
-// setting keeps, changes or removes the line of one setting.
+// setting keeps, changes or removes the line of one setting. Of a key that is there twice and
+// gets a new value, only the effective line stays.
 func (e *editor) setting(line text.Line, parsed parsedLine, effective bool) (text.Line, bool) {
 	key := e.stored(parsed.key)
 	value, wanted := e.new.Lookup(key)
 	if !wanted {
 		return line, false
 	}
-	if was, ok := e.old.Lookup(key); effective && (!ok || was != value) {
-		line.Text = settingText(e.kind, e.name, key, value)
+	if was, ok := e.old.Lookup(key); ok && was == value {
+		return line, true
 	}
-	return line, true
+	line.Text = settingText(e.kind, e.name, key, value)
+	return line, effective
 }
 
 // add puts a new setting before the first one that sorts behind it, else
