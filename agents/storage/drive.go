@@ -23,7 +23,10 @@ func (v Volume) CheckDrive(d guest.Volume) error {
 		return fmt.Errorf("volume '%s' has the content type '%s' and cannot be used as a disk", d.Volume, v.Content)
 	case d.Bus == "efidisk" || d.Bus == "tpmstate" || d.IsCloudInit():
 		return fmt.Errorf("volume '%s' is an ISO image and can only be attached read-only", d.Volume)
-	case !d.IsCDROM() && !schema.IsTrue(d.Options["ro"], false) && !schema.IsTrue(d.Options["snapshot"], false):
+	case d.IsCDROM(), schema.IsTrue(d.Options["ro"], false), schema.IsTrue(d.Options["snapshot"], false):
+	case d.Options["media"] == "disk":
+		return fmt.Errorf("volume '%s' is an ISO image, which a VM may not change: add 'snapshot=1' to discard its writes, or 'ro=1' on SCSI or VirtIO", d.Volume)
+	default:
 		return errors.New("explicit 'media=cdrom' is required for iso images")
 	}
 	if format := d.Options["format"]; format != "" && format != v.Format {

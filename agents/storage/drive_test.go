@@ -18,6 +18,7 @@ func TestWhichVolumesDrivesTake(t *testing.T) {
 		"scsi0: st:iso/a.img,ro=1":                        "",
 		"scsi0: st:iso/a.img,snapshot=1":                  "",
 		"scsi0: st:iso/a.iso":                             "'media=cdrom' is required",
+		"ide0: st:iso/a.img,media=disk":                   "add 'snapshot=1'",
 		"efidisk0: st:iso/a.iso":                          "attached read-only",
 		"tpmstate0: st:iso/a.iso":                         "attached read-only",
 		"ide2: st:vztmpl/t.tar.gz,media=cdrom":            "content type 'vztmpl'",

@@ -156,8 +156,8 @@ func checkValues(ch edit.Change, after *guest.Section) error {
 		if !guest.IsVolume(layout.QEMU, key) {
 			continue
 		}
-		volume, cdrom := medium(ch.Set.Get(key))
-		if _, name, _ := strings.Cut(volume, ":"); strings.HasPrefix(name, "iso/") && !cdrom {
+		volume, media := medium(ch.Set.Get(key))
+		if _, name, _ := strings.Cut(volume, ":"); strings.HasPrefix(name, "iso/") && media == "" {
 			return edit.Refusal{Key: key, Reason: "explicit 'media=cdrom' is required for iso images"}
 		}
 		if other := cloudInit(after, key); (guest.Volume{Volume: volume}).IsCloudInit() && other != "" {
@@ -168,20 +168,20 @@ func checkValues(ch edit.Change, after *guest.Section) error {
 }
 
 // medium reads a drive, which may ask for more than a configuration can hold.
-func medium(value string) (volume string, cdrom bool) {
+func medium(value string) (volume, media string) {
 	parts, err := property.Split(value)
 	if err != nil {
-		return "", false // the form of the setting is refused elsewhere
+		return "", "" // the form of the setting is refused elsewhere
 	}
 	for _, p := range parts {
 		switch p.Key {
 		case "", "file", "volume":
 			volume = p.Value
 		case "media":
-			cdrom = p.Value == "cdrom"
+			media = p.Value
 		}
 	}
-	return volume, cdrom
+	return volume, media
 }
 
 // cloudInit returns the drive with cloud-init data that a VM has beside one.

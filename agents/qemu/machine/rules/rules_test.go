@@ -53,6 +53,7 @@ func TestRefusals(t *testing.T) {
 		{before, "ide2 local:cloudinit", ""},
 		{before, "scsi1 local:iso/a.iso", param + "scsi1: explicit 'media=cdrom' is required for iso images"},
 		{before, "scsi1 local:iso/a.iso,media=cdrom", ""},
+		{before, "ide0 local:iso/a.img,media=disk,snapshot=1", ""},
 		{before, "cdrom local:iso/a.iso", ""},
 		{before, "tpmstate0 local:100/vm-100-disk-1.raw,version=v1.2", "cannot change TPM state version after creation"},
 		{before, "delete scsi0", ""},
