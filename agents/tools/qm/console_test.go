@@ -253,8 +253,9 @@ func (p Node) testSendKey(t *testing.T) {
 
 func (p Node) testMonitor(t *testing.T) {
 	var out, said strings.Builder
-	code := New(p).Run(t.Context(), []string{"monitor", "300"}, strings.NewReader("info status\n\nnonsense\nquit\n"), &out, &said)
-	const want = "Entering QEMU Monitor for VM 300 - type 'help' for help\nqm> VM status: running\nqm> qm> unknown command: 'nonsense'\nqm> "
+	code := New(p).Run(t.Context(), []string{"monitor", "300"}, strings.NewReader("info status\n\nnonsense\nstop\ninfo status\nquit\n"), &out, &said)
+	const want = "Entering QEMU Monitor for VM 300 - type 'help' for help\nqm> VM status: running\nqm> qm> unknown command: 'nonsense'\n" +
+		"qm> ERROR: the VM would be resumed at once; pause it with 'qm suspend'\nqm> VM status: running\nqm> "
 	if out.String() != want || said.String() != "" || code != 0 {
 		t.Errorf("%q %q %d, want %q", out.String(), said.String(), code, want)
 	}

@@ -14,6 +14,9 @@ import (
 // Line has QEMU carry out a line as people write it, and returns what it says, with the
 // paths of the files that were passed to it.
 func (m *Monitor) Line(ctx context.Context, line string) (said string, err error) {
+	if err := m.checkRunState(ctx, line); err != nil {
+		return "", err
+	}
 	if parts := writesFile.FindStringSubmatch(line); parts != nil {
 		defer m.removeUnusedSets(ctx)
 		unlock, err := m.lockSets(ctx)
@@ -36,6 +39,24 @@ func (m *Monitor) Line(ctx context.Context, line string) (said string, err error
 		said = setName.ReplaceAllStringFunc(said, func(name string) string { return cmp.Or(paths[name], name) })
 	}
 	return strings.ReplaceAll(said, "\r\n", "\n"), err
+}
+
+// checkRunState refuses a line that would pause or resume the VM, because its agent would undo that
+// at once to match the power file. A VM that was started frozen may be continued.
+func (m *Monitor) checkRunState(ctx context.Context, line string) error {
+	switch strings.TrimSpace(line) {
+	case "stop", "s":
+		return errors.New("the VM would be resumed at once; pause it with 'qm suspend'")
+	case "cont", "c":
+		var status struct{ Status string }
+		if err := m.Run(ctx, "query-status", nil, &status); err != nil {
+			return err
+		}
+		if status.Status == "paused" {
+			return errors.New("the VM would be paused again at once; resume it with 'qm resume'")
+		}
+	}
+	return nil
 }
 
 var (
