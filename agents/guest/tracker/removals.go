@@ -51,7 +51,7 @@ func (t Tracker) obeyWhereDataIsGone(ctx context.Context, c *guest.Config, r *in
 		case !isDue:
 			left = append(left, k)
 		case section == nil: // it has gone with its snapshot
-		case !t.isDataGone(ctx, k, c):
+		case !t.isDataGone(ctx, k, c) && !t.isMovedBack(ctx, k, c, *r):
 			k.Checked = time.Now().Unix()
 			left = append(left, k)
 		case k.Key == "":
@@ -107,6 +107,27 @@ func (t Tracker) isDataGone(ctx context.Context, k inventoryfile.Kept, c *guest.
 		// An attached disk that is missing is more likely on a storage that is not mounted.
 		isAttached := !guest.IsVolume(c.Kind, k.Key) && inventory.Summarize(c).Volumes[d.volume].Attached
 		return t.mayExist(ctx, d, isAttached)
+	})
+}
+
+// isMovedBack reports whether the volume that a save has named exists again after a task deleted it,
+// and its successor is missing. The successor's storage may then be empty, and yet be mounted.
+func (t Tracker) isMovedBack(ctx context.Context, k inventoryfile.Kept, c *guest.Config, r inventory.Record) bool {
+	saved, err := guest.ParseVolume(c.Kind, k.Key, k.Saved)
+	if err != nil {
+		return false
+	}
+	_, isRecorded := r.Volumes[saved.Volume]
+	_, isNamed := inventory.Summarize(c).Volumes[saved.Volume]
+	if isRecorded || isNamed || t.Catalog.IsInTrash(saved.Volume) { // an outdated copy, which was never deleted
+		return false
+	}
+	if _, found, _ := t.lookUp(ctx, saved.Volume, sizeWait); !found {
+		return false
+	}
+	return !slices.ContainsFunc(dataOf(k, c), func(successor datum) bool {
+		_, found, err := t.lookUp(ctx, successor.volume, sizeWait)
+		return found || err != nil
 	})
 }
 

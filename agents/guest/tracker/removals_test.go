@@ -23,7 +23,8 @@ func TestAKeptKeyGetsTheSavedValueOnlyIfItsDataIsGone(t *testing.T) {
 	for name, c := range map[string]struct{ present, successor, saved, later, want string }{
 		"a successor that is gone":     {present: "scsi0: GONE\n", successor: "GONE", saved: "scsi0: DISK\n", want: "scsi0: DISK\n"},
 		"a successor that exists":      {present: "scsi0: OTHER\n", successor: "OTHER", saved: "scsi0: DISK\n"},
-		"an empty storage":             {present: "scsi0: EMPTY\n", successor: "EMPTY", saved: "scsi0: DISK\n"},
+		"an empty storage":             {present: "scsi0: EMPTY\nunused0: DISK\n", successor: "EMPTY", saved: "scsi0: DISK\nunused0: DISK\n"},
+		"a volume that was moved back": {present: "scsi0: EMPTY\n", successor: "EMPTY", saved: "scsi0: DISK\n", want: "scsi0: DISK\n"},
 		"a removed storage":            {present: "scsi0: REMOVED\n", successor: "REMOVED", saved: "scsi0: DISK\n"},
 		"a key that has changed":       {present: "scsi0: GONE\n", successor: "GONE", saved: "scsi0: DISK\n", later: "scsi0: OTHER\n", want: "scsi0: OTHER\n"},
 		"a base volume renamed back":   {present: "scsi0: GONE\ntemplate: 1\n", successor: "GONE", saved: "scsi0: DISK\n", want: "scsi0: DISK\n"},
