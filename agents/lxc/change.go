@@ -41,12 +41,11 @@ func (a *Agent) change(ctx context.Context, vmid uint32, action Action) error {
 		}
 	}
 	if c.Do == live.Unplug && guest.IsVolume(layout.LXC, c.Key) {
-		if err := a.checkReplacement(ctx, action.Desired, r.Config, c.Key); err != nil {
+		if err := a.checkReplacement(ctx, action.Desired, r.Config); err != nil {
 			return changeError(c, err)
 		}
 	}
 	want := maps.Clone(r.Config)
-	delete(want, c.From)
 	if want[c.Key] = c.Value; c.Value == "" {
 		delete(want, c.Key)
 	}

@@ -172,11 +172,9 @@ func TestAPathShowsTheMountPointThatTheFileNames(t *testing.T) {
 	n.await("guest: running")
 	n.expect("ls /srv/db", "inner")
 
-	for _, key := range []string{"mp1", "mp0"} { // replaced, then renamed
-		n.conf(conf + key + ": " + source("new") + ",mp=/data\n")
-		n.awaitKeys("mp", key+" mp7 mp8 mp9")
-		n.expect("ls /data; grep -c ' /data ' /proc/mounts", "new\n1")
-	}
+	n.conf(conf + "mp0: " + source("new") + ",mp=/data\n")
+	n.awaitKeys("mp", "mp0 mp7 mp8 mp9")
+	n.expect("ls /data; grep -c ' /data ' /proc/mounts", "new\n1")
 
 	n.in("sh", "-c", "mount -t tmpfs own /data; touch /data/own; mount -t tmpfs own /srv")
 	n.conf(conf)

@@ -40,14 +40,11 @@ func (a *Agent) checkPrivilege(d Desired) error {
 	return nil
 }
 
-// checkReplacement refuses to unmount a mount point while a volume that is to be mounted cannot be
+// checkReplacement refuses to unmount a mount point while a volume that is new in the file cannot be
 // found: the line may have been renamed, with a typing error.
-func (a *Agent) checkReplacement(ctx context.Context, d Desired, inEffect map[string]string, key string) error {
-	if err := guestkit.CheckMistyped(d.file, string(d.Text), key, inEffect[key]); err != nil {
-		return err
-	}
+func (a *Agent) checkReplacement(ctx context.Context, d Desired, inEffect map[string]string) error {
 	for _, v := range guest.Volumes(layout.LXC, d.Main) {
-		if _, names := inventory.MentionOf(v); !names || inEffect[v.Key] != "" {
+		if !guestkit.IsNewVolume(v, inEffect) {
 			continue
 		}
 		_, err := os.Stat(v.Volume)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"etcpve/agents/guest/guestkit"
+	"etcpve/agents/guest/nextstart"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/readiness"
 	"etcpve/agents/kit/reconcile"
@@ -128,10 +129,10 @@ func plan(d Desired, s State) (actions []Action, run power.Decision) {
 	wait := func(key, reason string) {
 		run.Pending = append(run.Pending, reconcile.Pending{Key: key, Reason: reason})
 	}
-	settings, deferred := guestkit.Deferred(d.file, d.Config, s.Record.Config)
-	for _, key := range deferred {
-		wait(key, "waits for a restart, it is in the section [pve:pending]")
-	}
+	settings, held := nextstart.Hold(nextstart.Guest{
+		Kind: layout.LXC, InEffect: s.Record.Config, Wanted: d.Config, File: d.inputs.Config, Text: d.Text, Record: d.inputs.Record,
+	})
+	run.Pending = append(run.Pending, held...)
 	changes, pending := live.Plan(s.Record.Config, settings, s.Busy)
 	for _, p := range pending {
 		wait(p.Key, p.Reason)

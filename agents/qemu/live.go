@@ -134,7 +134,7 @@ func (a *Agent) changeOn(ctx context.Context, vmid uint32, machine apply.Machine
 		}
 	}
 	if c.Do == hotplug.UnplugDisk {
-		if err := a.checkReplacement(ctx, action.Desired, vmid, c.Key); err != nil {
+		if err := a.checkReplacement(ctx, action.Desired, vmid); err != nil {
 			return changeError(c, err)
 		}
 	}

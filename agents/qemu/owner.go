@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"etcpve/agents/guest/guestkit"
-	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/layout"
@@ -35,18 +34,15 @@ func checkOwner(ctx context.Context, volumes Volumes, vmid uint32, drives map[st
 	return err
 }
 
-// checkReplacement refuses to unplug a disk while a disk that is to be plugged cannot be opened: the
+// checkReplacement refuses to unplug a disk while a disk that is new in the file cannot be opened: the
 // line may have been renamed, with a typing error.
-func (a *Agent) checkReplacement(ctx context.Context, d Desired, vmid uint32, key string) error {
+func (a *Agent) checkReplacement(ctx context.Context, d Desired, vmid uint32) error {
 	r, err := a.records().Must(vmid)
 	if err != nil {
 		return err
 	}
-	if err := guestkit.CheckMistyped(d.file, string(d.Text), key, r.Config[key]); err != nil {
-		return err
-	}
 	for _, v := range d.Config.Volumes() {
-		if _, names := inventory.MentionOf(v); !names || r.Config[v.Key] != "" {
+		if !guestkit.IsNewVolume(v, r.Config) {
 			continue
 		}
 		if _, err := a.Volumes.Resolve(ctx, v.Volume); err != nil {

@@ -23,8 +23,8 @@ import (
 
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/edit"
-	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/holder/keeper"
+	"etcpve/agents/guest/nextstart"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/power/tasklist"
 	"etcpve/agents/guest/readiness"
@@ -306,12 +306,15 @@ var _ reconcile.Tracker[Desired, State] = (*Agent)(nil)
 
 // changes is the part of the plan that concerns the hardware.
 func changes(d Desired, o State) ([]hotplug.Action, []hotplug.Pending) {
-	settings, deferred := guestkit.Deferred(d.file, d.Config, o.Record.Config)
+	settings, held := nextstart.Hold(nextstart.Guest{
+		Kind: layout.QEMU, InEffect: o.Record.Config, Wanted: d.Config, File: d.inputs.Config, Text: d.Text, Record: d.inputs.Record,
+		IsLeaving: func(key string) bool { return o.Releasing[key] || !o.Devices[key] },
+	})
 	actions, pending := hotplug.Plan(o.Record.Config, settings, hotplug.Live{
 		Devices: o.Devices, Releasing: o.Releasing, Balloon: o.Record.Balloon, Moving: o.Record.Moving,
 	})
-	for _, key := range deferred {
-		pending = append(pending, hotplug.Pending{Key: key, Reason: "needs restart, it is in the section [PENDING]"})
+	for _, p := range held {
+		pending = append(pending, hotplug.Pending(p))
 	}
 	return actions, pending
 }

@@ -99,11 +99,12 @@ func (ch Change) keys(option, list string) (keys []string, err error) {
 }
 
 // TakeBack turns what is to be reverted into what is in effect: the values of the
-// settings that wait, empty for one that the running guest does not have.
+// settings that wait, empty for one that the running guest does not have. A key that is
+// also set or deleted stays so.
 func (ch *Change) TakeBack(waiting map[string]string) {
 	for _, key := range ch.Revert {
 		switch value, waits := waiting[key]; {
-		case !waits:
+		case !waits, ch.Set.Has(key), slices.Contains(ch.Delete, key):
 		case value == "":
 			ch.Delete = append(ch.Delete, key)
 		default:

@@ -95,3 +95,16 @@ func Deferred(c *guest.Config, started, inEffect map[string]string) (settings ma
 	}
 	return settings, waits
 }
+
+// IsNewVolume reports whether a drive or mount point names a volume that a running guest does not have
+// under that key. Another image in a CD-ROM drive that the guest has does not count.
+func IsNewVolume(v guest.Volume, inEffect map[string]string) bool {
+	if _, names := inventory.MentionOf(v); !names {
+		return false
+	}
+	old, err := guest.ParseVolume(v.Kind, v.Key, inEffect[v.Key])
+	if err != nil {
+		return true
+	}
+	return old.Volume != v.Volume && !v.IsCDROM()
+}

@@ -2,6 +2,9 @@ package guestkit
 
 import "strings"
 
+// AwaitsRelease is why a key is pending whose device a VM was asked to give up.
+const AwaitsRelease = "waits for the guest to release the device"
+
 // A PlugError says that a running guest could not get or lose the device of a key.
 type PlugError struct {
 	Verb  string // such as "hot-plug" or "unplug"

@@ -7,10 +7,14 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"etcpve/agents/guest/edit"
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
+	"etcpve/agents/guest/nextstart"
+	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/tasks"
 )
@@ -35,7 +39,9 @@ func (j Work) Configure(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	change.TakeBack(edit.Waiting(j.Said(j.VMID)))
+	waiting := edit.Waiting(j.Said(j.VMID))
+	change.Revert = nextstart.WithWholeMoves(c, change.Revert, waiting)
+	change.TakeBack(waiting)
 	if err := errors.Join(change.Check(c), j.CheckHook(change.Set.Get("hookscript")), joined); err != nil {
 		return err
 	}
@@ -200,15 +206,44 @@ func (j Work) GiveUp(c *guest.Config, key, old string) (doomed []string, err err
 	return nil, guestkit.AddUnused(c.Main, volume)
 }
 
-// freeUnused removes a volume that was given up. While the guest still has it, it
+// freeUnused removes a volume that was given up. If the running guest does not release it, it
 // becomes unused instead.
 func (j Work) freeUnused(ctx context.Context, volume string) error {
-	if open, err := j.InUse(ctx, volume); err != nil || open {
-		if err != nil {
-			return err
-		}
+	if err := j.awaitUnplug(ctx, volume); err != nil {
+		return err
+	}
+	open, err := j.InUse(ctx, volume)
+	if err != nil {
+		return err
+	}
+	if open {
 		j.Log.Warnf("'%s' is still in use, and kept as unused", volume)
 		return j.Edit(ctx, j.VMID, func(c *guest.Config) error { return guestkit.AddUnused(c.Main, volume) })
 	}
 	return j.Dismiss(ctx, volume)
+}
+
+// How long and how often a task looks whether a VM has released a disk that is to be deleted.
+const (
+	releaseTimeout      = 10 * time.Second
+	releasePollInterval = 100 * time.Millisecond
+)
+
+// awaitUnplug gives the agent of a running guest the time to unplug a volume that has left the file.
+func (j Work) awaitUnplug(ctx context.Context, volume string) error {
+	key, open, err := j.Open(ctx, volume)
+	if err != nil {
+		return err
+	}
+	if !open {
+		return nil
+	}
+	j.CatchUp(ctx, j.VMID)
+	releasing := reconcile.Pending{Key: key, Reason: guestkit.AwaitsRelease}
+	for end := time.Now().Add(releaseTimeout); time.Now().Before(end) && slices.Contains(j.Said(j.VMID).Pending, releasing); {
+		if err := wait.Sleep(ctx, releasePollInterval); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -34,7 +34,6 @@ const (
 type Change struct {
 	Do         Do
 	Key, Value string
-	From       string // of an Adopt: the key that the same mount point or device has had so far
 }
 
 // String is the change as it is logged.
@@ -50,9 +49,8 @@ var direct = map[string]Do{"memory": Memory, "swap": Memory, "cpulimit": Limit, 
 
 // Plan compares the settings that a container has with those it shall have. busy are
 // keys whose mount point the container uses. Removals come first, because a new mount point or
-// device may need the path of an old one.
+// device may need the path of an old one. It plans each key alone, so want has to be a result of nextstart.Hold.
 func Plan(now, want map[string]string, busy map[string]bool) (changes []Change, pending []Pending) {
-	changes, now = renames(now, want)
 	keys := slices.Sorted(maps.Keys(now))
 	keys = append(keys, slices.Collect(maps.Keys(want))...)
 	slices.Sort(keys)
@@ -67,7 +65,7 @@ func Plan(now, want map[string]string, busy map[string]bool) (changes []Change, 
 		if do == Plug && isRestricted(key, want) {
 			reason = restart
 		}
-		if do == Unplug && isEntangled(key, now, want) {
+		if do == Unplug && sharesPath(key, now, want) {
 			reason = restart
 		}
 		if reason != "" {

@@ -34,19 +34,16 @@ func TestOrderOfChangesAndWhatWaits(t *testing.T) {
 	}
 	const card, app = "name=eth0,hwaddr=BC:24:11:00:00:01,ip=", " ostype=unmanaged entrypoint=/app"
 	for name, c := range map[string]struct{ now, want, busy, plan string }{
-		"replaced":           {"mp1=/a,mp=/d", "mp0=/b,mp=/d/", "", "[unplug mp1 plug mp0] []"},
-		"replaced but busy":  {"mp1=/a,mp=/d", "mp0=/b,mp=/d", "mp1", "[] [{mp1 it is in use in the container} {mp0 waits for a restart, because it would hide mp1}]"},
-		"same path":          {"mp0=/a,mp=/d", "mp0=/a,mp=/d mp1=/b,mp=/d", "", "[] [{mp1 waits for a restart, because it would hide mp0}]"},
-		"started twice":      {"mp0=/a,mp=/d mp1=/b,mp=/d", "mp1=/b,mp=/d", "", "[] [{mp0 waits for a restart}]"},
-		"above":              {"mp0=/a,mp=/d/e", "mp0=/a,mp=/d/e mp1=/b,mp=/d mp2=/c,mp=/d/ee", "", "[plug mp2] [{mp1 waits for a restart, because it would hide mp0}]"},
-		"root":               {"", "mp0=/a,mp=/", "", "[] [{mp0 waits for a restart, because it would hide rootfs}]"},
-		"nested":             {"", "mp0=/a,mp=/d/e mp1=/b,mp=/d", "", "[plug mp1 plug mp0] []"},
-		"nested removed":     {"mp0=/b,mp=/d mp1=/a,mp=/d/e", "", "", "[unplug mp1 unplug mp0] []"},
-		"renamed":            {"mp1=/a,mp=/d dev1=/dev/fuse", "mp0=/a,mp=/d,backup=1 dev0=/dev/fuse", "", "[adopt dev0 adopt mp0] []"},
-		"renamed onto other": {"mp0=/a,mp=/d mp1=/b,mp=/e", "mp0=/b,mp=/e", "", "[] [{mp0 waits for a restart} {mp1 waits for a restart}]"},
-		"NIC renamed":        {"net1=" + card + "manual", "net0=" + card + "manual", "", "[unplug net1 plug net0] []"},
-		"DHCP in a system":   {"net0=" + card + "10.0.0.1/24", "net0=" + card + "dhcp", "", "[] [{net0 waits for a restart, which starts the container's DHCP client}]"},
-		"DHCP by the node":   {"net0=" + card + "10.0.0.1/24" + app, "net0=" + card + "dhcp" + app, "", "[change net0] []"},
+		"replaced":          {"mp1=/a,mp=/d", "mp0=/b,mp=/d/", "", "[unplug mp1 plug mp0] []"},
+		"replaced but busy": {"mp1=/a,mp=/d", "mp0=/b,mp=/d", "mp1", "[] [{mp1 it is in use in the container} {mp0 waits for a restart, because it would hide mp1}]"},
+		"same path":         {"mp0=/a,mp=/d", "mp0=/a,mp=/d mp1=/b,mp=/d", "", "[] [{mp1 waits for a restart, because it would hide mp0}]"},
+		"started twice":     {"mp0=/a,mp=/d mp1=/b,mp=/d", "mp1=/b,mp=/d", "", "[] [{mp0 waits for a restart}]"},
+		"above":             {"mp0=/a,mp=/d/e", "mp0=/a,mp=/d/e mp1=/b,mp=/d mp2=/c,mp=/d/ee", "", "[plug mp2] [{mp1 waits for a restart, because it would hide mp0}]"},
+		"root":              {"", "mp0=/a,mp=/", "", "[] [{mp0 waits for a restart, because it would hide rootfs}]"},
+		"nested":            {"", "mp0=/a,mp=/d/e mp1=/b,mp=/d", "", "[plug mp1 plug mp0] []"},
+		"nested removed":    {"mp0=/b,mp=/d mp1=/a,mp=/d/e", "", "", "[unplug mp1 unplug mp0] []"},
+		"DHCP in a system":  {"net0=" + card + "10.0.0.1/24", "net0=" + card + "dhcp", "", "[] [{net0 waits for a restart, which starts the container's DHCP client}]"},
+		"DHCP by the node":  {"net0=" + card + "10.0.0.1/24" + app, "net0=" + card + "dhcp" + app, "", "[change net0] []"},
 	} {
 		if got := fmt.Sprint(Plan(config(c.now), config(c.want), map[string]bool{c.busy: true})); got != c.plan {
 			t.Errorf("%s: got %s, want %s", name, got, c.plan)

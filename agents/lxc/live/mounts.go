@@ -25,47 +25,15 @@ func pathOf(key, value string) string {
 	return path.Clean("/" + options[option])
 }
 
-// keyWith returns another key under which a configuration has the same mount point or device.
-func keyWith(config map[string]string, key, value string) string {
-	series, _, _ := guest.Series(key)
-	for _, other := range slices.Sorted(maps.Keys(config)) {
-		if s, _, _ := guest.Series(other); s != series || other == key {
-			continue
-		}
-		if series == "dev" && config[other] == value || series == "mp" && sameMount(key, value, config[other]) {
-			return other
-		}
-	}
-	return ""
-}
-
-// renames finds the mount points and devices that only get another key, and so stay mounted. It
-// also returns the settings in effect after that.
-func renames(now, want map[string]string) (changes []Change, after map[string]string) {
-	after = maps.Clone(now)
-	for _, old := range slices.Sorted(maps.Keys(now)) {
-		if want[old] != "" {
-			continue
-		}
-		if key := keyWith(want, old, now[old]); key != "" && after[key] == "" {
-			changes = append(changes, Change{Do: Adopt, Key: key, Value: want[key], From: old})
-			after[key] = want[key]
-			delete(after, old)
-		}
-	}
-	return changes, after
-}
-
-// isEntangled reports whether a mount cannot be taken away by itself: it is still wanted, under a
-// key that waits for a restart, or it shares its path with a mount that stays.
-func isEntangled(key string, now, want map[string]string) bool {
+// sharesPath reports whether a mount has the path of another one that stays, and so cannot be taken away by itself.
+func sharesPath(key string, now, want map[string]string) bool {
 	at := pathOf(key, now[key])
 	for other, value := range now {
 		if at != "" && other != key && want[other] != "" && pathOf(other, value) == at {
 			return true
 		}
 	}
-	return keyWith(want, key, now[key]) != ""
+	return false
 }
 
 // Covered returns the key of a mount in effect that a new mount point or device would hide, or "".

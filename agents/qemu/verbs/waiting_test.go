@@ -1,10 +1,13 @@
 package verbs
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
 	"etcpve/agents/backup"
+	"etcpve/agents/storage"
+	"etcpve/cfs/format/guest"
 )
 
 // behind starts a VM and edits its file in ways that wait for a restart. It runs with the disks
@@ -124,4 +127,37 @@ func TestChangesGoOnWaitingThroughASuspension(t *testing.T) {
 	n.until("the changes", func() bool { return !strings.Contains(n.conf(100), "[PENDING]") })
 	n.drives(100, "b", "a", "d", "e")
 	n.has(100, "memory: 64", "name: edited", "!serial0:")
+}
+
+func TestAMoveByCommandsWaitsAndIsRevertedWhole(t *testing.T) {
+	n := newNode(t)
+	n.do(Create, 100, blank("scsi0", "local:0.01", "boot", "order=scsi0")...)
+	n.do(Start, 100)
+	const disk = "local:100/vm-100-disk-0.raw"
+	isAttached := func() {
+		t.Helper()
+		if key, _, err := n.Job(100, nil, nil).Open(n.Context(), disk); key != "scsi0" || err != nil {
+			t.Fatalf("the VM has the disk as %q, %v; want scsi0", key, err)
+		}
+	}
+	n.do(Configure, 100, "delete", "scsi0", "force", "1", "sata0", disk, "boot", "order=sata0")
+	isAttached()
+	n.has(100, "sata0: "+disk, "!unused")
+	n.do(Configure, 100, "revert", "sata0")
+	isAttached()
+	n.has(100, "scsi0: "+disk, "boot: order=scsi0", "!sata0", "!unused")
+}
+
+func TestAForcedRemovalDeletesTheDiskAfterItsUnplug(t *testing.T) {
+	n := newNode(t)
+	n.do(Create, 100, blank("scsi1", "local:0.01", "sata0", "local:0.01")...)
+	n.do(Start, 100)
+	c, err := n.Load(n.Context(), 100)
+	n.must(err)
+	unplugged, kept := guest.BareVolume(c.Main.Get("scsi1")), guest.BareVolume(c.Main.Get("sata0"))
+	n.do(Configure, 100, "delete", "scsi1,sata0", "force", "1")
+	n.has(100, "unused0: "+kept, "!unused1")
+	if _, err := n.Catalog.LookUp(n.Context(), unplugged); !errors.Is(err, storage.ErrNoVolume) {
+		t.Errorf("looking up the unplugged disk: %v, want that it is deleted", err)
+	}
 }

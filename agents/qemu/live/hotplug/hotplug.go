@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/identity"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/machine/throttle"
@@ -99,7 +100,8 @@ var carefree = []string{
 }
 
 // Plan compares the configuration in effect with the desired one. Actions come
-// in the order of keys, what takes away before what adds.
+// in the order of keys, what takes away before what adds. It plans each key alone, so
+// actions are safe only towards a result of nextstart.Hold.
 func Plan(running, desired cmdline.Config, live Live) (actions []Action, pending []Pending) {
 	p := planner{running: running, desired: desired, live: live, classes: desired.Hotplug()}
 	keys := map[string]bool{}
@@ -315,7 +317,7 @@ func (p *planner) unplugDisk(key string, o cmdline.Options) {
 	case reason != "":
 		p.wait(key, "%s", reason)
 	case p.live.Releasing[key] && p.live.Devices[key]:
-		p.wait(key, "waits for the guest to release the device")
+		p.wait(key, guestkit.AwaitsRelease)
 	default:
 		p.actions = append(p.actions, Action{Do: UnplugDisk, Key: key})
 	}
@@ -360,7 +362,7 @@ func (p *planner) nic(key string) {
 	case len(was) == 0:
 		p.do(PlugNIC, key)
 	case p.live.Releasing[key] && p.live.Devices[key]:
-		p.wait(key, "waits for the guest to release the device")
+		p.wait(key, guestkit.AwaitsRelease)
 	default:
 		p.actions = append(p.actions, Action{Do: UnplugNIC, Key: key})
 	}

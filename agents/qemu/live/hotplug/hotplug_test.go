@@ -105,7 +105,7 @@ func TestPlan(t *testing.T) {
 		{name: "agent", running: with(), desired: with("agent: 1"), want: []string{"agent: needs restart"}},
 		{name: "no memory class", running: config("memory: 1024"), desired: config("memory: 2048"),
 			want: []string{"memory: needs restart, hotplug does not include memory"}},
-		{name: "unplug before plug", running: with("virtio1: local:100/b.raw"), desired: with("scsi1: local:100/b.raw"),
+		{name: "unplug before plug", running: with("virtio1: local:100/b.raw"), desired: with("scsi1: local:100/c.raw"),
 			want: []string{"hot-unplug disk virtio1", "hot-plug disk scsi1"}},
 	} {
 		actions, pending := Plan(c.running, c.desired, c.live)

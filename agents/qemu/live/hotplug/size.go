@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/prepare/cloudinit"
 )
@@ -110,7 +111,7 @@ func (p *planner) tablet() {
 	case !p.classes["usb"]:
 		p.wait("tablet", "needs restart, hotplug does not include usb")
 	case p.live.Releasing["tablet"] && p.live.Devices["tablet"]:
-		p.wait("tablet", "waits for the guest to release the device")
+		p.wait("tablet", guestkit.AwaitsRelease)
 	default:
 		p.do(Tablet, "tablet")
 	}
