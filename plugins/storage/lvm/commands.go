@@ -69,6 +69,12 @@ func (l logical) hasTag(tag string) bool { return slices.Contains(strings.Split(
 
 func tag(vmid uint32) string { return fmt.Sprintf("pve-vm-%d", vmid) }
 
+// hasType reports whether the first letter of the attributes is one of some. A volume has "o" or "O"
+// in place of its own type while it has a thick snapshot.
+func (l logical) hasType(letters string) bool {
+	return l.Attr != "" && strings.Contains(letters, l.Attr[:1])
+}
+
 // active reports whether the volume has a device.
 func (l logical) active() bool { return len(l.Attr) > 4 && l.Attr[4] == 'a' }
 

@@ -42,7 +42,7 @@ func (p LVM) activate(ctx context.Context, all []logical, vg, file string) error
 			return err
 		}
 	}
-	return p.do(ctx, "lvchange", "-aly", vg+"/"+file)
+	return p.do(ctx, "lvchange", "-aly", "-K", vg+"/"+file) // also with the flag to skip activation
 }
 
 // dropStale removes the device, if there is one, that has the name of a volume and is not that volume's.

@@ -25,7 +25,7 @@ func TestADeviceThatIsThereIsNotTrusted(t *testing.T) {
 		commands  string
 	}{
 		"grown elsewhere":    {true, lists("-wi-a-----") + "$ lvchange --refresh my-vg/vm-100-disk-0\n"},
-		"replaced elsewhere": {true, lists("-wi-------") + "$ dmsetup remove --retry my--vg-vm--100--disk--0\n$ lvchange -aly my-vg/vm-100-disk-0\n"},
+		"replaced elsewhere": {true, lists("-wi-------") + "$ dmsetup remove --retry my--vg-vm--100--disk--0\n$ lvchange -aly -K my-vg/vm-100-disk-0\n"},
 		"given up":           {false, settle + lists("-wi-a-----") + "$ lvchange -aln my-vg/vm-100-disk-0\n"},
 		"open":               {false, settle + lists("-wi-ao----")},
 	} {

@@ -109,7 +109,8 @@ func (p LVM) Room(ctx context.Context, c *storage.Config) (space.Room, error) {
 // pools or snapshots.
 func (p LVM) List(ctx context.Context, c *storage.Config, q storage.Query) ([]storage.Info, error) {
 	return p.guests(ctx, c, q, p, func(l logical, v storage.Volume) bool {
-		return l.Attr != "" && strings.Contains("-mMrR", l.Attr[:1]) && (!c.Bool("tagged_only") || l.tagged(v.VMID))
+		isThick := l.hasType("-mMrR") || l.hasType("oO") && l.Pool == ""
+		return isThick && (!c.Bool("tagged_only") || l.tagged(v.VMID))
 	})
 }
 
@@ -202,7 +203,7 @@ func (p LVM) discard(ctx context.Context, c *storage.Config, file string) error 
 	if err := p.do(ctx, "lvrename", vg, file, doomed); err != nil {
 		return err
 	}
-	if err := p.do(ctx, "lvchange", "-aly", vg+"/"+doomed); err != nil {
+	if err := p.do(ctx, "lvchange", "-aly", "-K", vg+"/"+doomed); err != nil {
 		return err
 	}
 	if err := storage.WithoutLock(ctx, func() error { return p.do(ctx, wipe(c, device(c, doomed))...) }); err != nil {

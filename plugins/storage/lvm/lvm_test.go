@@ -131,7 +131,7 @@ func TestContentIsWipedWhereAsked(t *testing.T) {
 	const before = `$ lvs --reportformat json --units b --nosuffix --config 'report/time_format="%s"' --options lv_name,lv_size,lv_attr,pool_lv,origin,data_percent,lv_tags,lv_time vg
 > {"report":[{"lv":[{"lv_name":"vm-100-disk-0","lv_size":"4194304","lv_attr":"-wi-a-----"}]}]}
 $ lvrename vg vm-100-disk-0 del-vm-100-disk-0
-$ lvchange -aly vg/del-vm-100-disk-0
+$ lvchange -aly -K vg/del-vm-100-disk-0
 `
 	for name, c := range map[string]struct {
 		config *storage.Config
@@ -173,8 +173,8 @@ func TestImagesOfProxmoxVE(t *testing.T) {
 >  {"lv_name":"snap_vm-100-disk-0_one.qcow2","lv_size":"5242880","lv_attr":"-wi-------"},{"lv_name":"vm-100-disk-1","lv_size":"4194304","lv_attr":"-wi-a-----"}]}]}
 `
 	const activation = list + `
-$ lvchange -aly vg/vm-100-disk-0.qcow2
-$ lvchange -aly vg/snap_vm-100-disk-0_one.qcow2
+$ lvchange -aly -K vg/vm-100-disk-0.qcow2
+$ lvchange -aly -K vg/snap_vm-100-disk-0_one.qcow2
 `
 	p, c := lvm.New(hosttest.New(t, list+activation+`
 $ qemu-img info --output=json -f qcow2 /dev/vg/vm-100-disk-0.qcow2

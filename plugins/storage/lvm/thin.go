@@ -128,7 +128,7 @@ func (p Thin) Room(ctx context.Context, c *storage.Config) (space.Room, error) {
 // List returns the volumes of guests in the pool.
 func (p Thin) List(ctx context.Context, c *storage.Config, q storage.Query) ([]storage.Info, error) {
 	return p.guests(ctx, c, q, p, func(l logical, _ storage.Volume) bool {
-		return l.Pool == c.Value("thinpool") && strings.HasPrefix(l.Attr, "V")
+		return l.Pool == c.Value("thinpool") && l.hasType("VoO")
 	})
 }
 
@@ -310,14 +310,10 @@ func (p Thin) Clone(ctx context.Context, c *storage.Config, v storage.Volume, r 
 		"--snapshot", c.Value("vgname")+"/"+lvOf(v, snapshot))
 }
 
-// ActivateVolume makes a device exist. Snapshots and bases are not activated
-// unless asked by name.
+// ActivateVolume makes a device exist. Without -K, LVM would silently skip snapshots, bases
+// and every volume that "lvcreate -s" has made.
 func (p Thin) ActivateVolume(ctx context.Context, c *storage.Config, v storage.Volume, snapshot string) error {
-	argv := []string{"lvchange", "-ay"}
-	if snapshot != "" || v.IsBase {
-		argv = append(argv, "-K")
-	}
-	return p.do(ctx, append(argv, c.Value("vgname")+"/"+lvOf(v, snapshot))...)
+	return p.do(ctx, "lvchange", "-ay", "-K", c.Value("vgname")+"/"+lvOf(v, snapshot))
 }
 
 // DeactivateVolume leaves a volume's device, which is the node's own, and gives
