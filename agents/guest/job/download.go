@@ -32,11 +32,15 @@ func (j Job) makeDownloadDir() (string, error) {
 	return dir, os.Mkdir(dir, 0o700)
 }
 
-func (j Job) removeDownload() error {
-	if dir := j.Text(downloadKey); dir != "" {
-		return os.RemoveAll(dir)
+// removeDownload removes the task's temporary files. A failure does not undo the task's work, so it only warns.
+func (j Job) removeDownload() {
+	dir := j.Text(downloadKey)
+	if dir == "" {
+		return
 	}
-	return nil
+	if err := os.RemoveAll(dir); err != nil {
+		j.Log.Warnf("could not remove the temporary directory %s: %s", dir, err)
+	}
 }
 
 // localImage returns the volume or path from which an import is read. A cloud image or a URL is

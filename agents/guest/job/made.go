@@ -157,7 +157,8 @@ func (j Job) Keep(key, value string) error {
 // Discard removes the volumes this task made which no configuration names.
 func (j Job) Discard(ctx context.Context) error {
 	volumes, err := j.Made()
-	err = errors.Join(err, j.removeDownload(), j.cancelLiveImport(ctx))
+	j.removeDownload()
+	err = errors.Join(err, j.cancelLiveImport(ctx))
 	for _, volume := range volumes {
 		err = errors.Join(err, j.Dismiss(ctx, volume))
 	}

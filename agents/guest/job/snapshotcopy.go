@@ -18,7 +18,7 @@ import (
 //
 // qemu-img cuts a snapshot inside a qcow2 image off at the image's current size. So a larger one is
 // read through a temporary overlay on the image's file, with a header that selects the snapshot.
-func (j Job) copySnapshot(ctx context.Context, r storage.Copying, to string) (err error) {
+func (j Job) copySnapshot(ctx context.Context, r storage.Copying, to string) error {
 	source, err := j.Catalog.Blockdev(r.From, r.Snapshot)
 	if err != nil || source.Internal == "" {
 		return j.Catalog.Fill(ctx, r, to) // which activates the snapshot first, and reports errors
@@ -35,7 +35,7 @@ func (j Job) copySnapshot(ctx context.Context, r storage.Copying, to string) (er
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, j.removeDownload()) }()
+	defer j.removeDownload()
 	overlay := filepath.Join(dir, "overlay")
 	if err := j.createHeaderOverlay(ctx, overlay, source.Path, snapshot); err != nil {
 		return fmt.Errorf("snapshot '%s' of '%s': %w", r.Snapshot, r.From, err)

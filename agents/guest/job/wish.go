@@ -185,7 +185,7 @@ func (w *Wish) Put(made string, bytes int64) {
 
 // FillFrom makes a copy of a volume or an image.
 func (j Job) FillFrom(ctx context.Context, vmid uint32, w *Wish, storageID string) (err error) {
-	defer func() { err = errors.Join(err, j.removeDownload()) }()
+	defer j.removeDownload()
 	from, err := j.localImage(ctx, w.From, w.Checksum)
 	if err != nil {
 		return err

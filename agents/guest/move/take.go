@@ -38,11 +38,13 @@ func (s *session) volume(ctx context.Context, c *tunnel.Conn, q Request) (answer
 			err = errors.Join(err, s.Catalog.Free(context.WithoutCancel(ctx), made.String()))
 		}
 	}
-	if err == nil && q.Base == aheadState {
-		err = s.Catalog.DeleteSnapshot(ctx, id, aheadState)
-	}
 	if err != nil {
 		return answer{}, err
+	}
+	if q.Base == aheadState {
+		if err := s.Catalog.DeleteSnapshot(ctx, id, aheadState); err != nil {
+			s.Log.Warnf("could not remove the snapshot '%s': %s", aheadState, err)
+		}
 	}
 	s.Log.Printf("volume '%s' received", made)
 	return answer{Volume: made.String()}, nil

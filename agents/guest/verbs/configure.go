@@ -155,22 +155,33 @@ func (j Work) CheckHook(volume string) error {
 // an edit that is repeated after a lost reply finds them gone from the configuration.
 func (j Work) FreeDoomed(ctx context.Context) error {
 	doomed, err := j.Doomed()
+	for _, volume := range doomed {
+		err = errors.Join(err, j.freeUnlessNamed(ctx, volume))
+	}
+	return err
+}
+
+// FreeReplaced is FreeDoomed for a task whose work is complete: a volume that stays gets a warning.
+func (j Work) FreeReplaced(ctx context.Context) error {
+	doomed, err := j.Doomed()
+	for _, volume := range doomed {
+		if err := j.freeUnlessNamed(ctx, volume); err != nil {
+			j.warnOfLeftVolume(volume, err)
+		}
+	}
+	return err
+}
+
+// freeUnlessNamed spares a volume that is in use under another key by now, or by a snapshot.
+func (j Work) freeUnlessNamed(ctx context.Context, volume string) error {
+	isNamed, err := j.Named(ctx, volume)
 	if err != nil {
 		return err
 	}
-	for _, volume := range doomed {
-		// It may be in use under another key by now, or by a snapshot.
-		if named, err := j.Named(ctx, volume); err != nil || named {
-			if err != nil {
-				return err
-			}
-			continue
-		}
-		if err := j.freeUnused(ctx, volume); err != nil {
-			return err
-		}
+	if isNamed {
+		return nil
 	}
-	return nil
+	return j.freeUnused(ctx, volume)
 }
 
 // RepairConfigure removes what a change made for nothing, and what it gave up.

@@ -107,7 +107,7 @@ func (j Work) ReplaceBy(ctx context.Context, c *guest.Config, contained []guest.
 		return nil
 	}
 	j.ChangeSeries(ctx)
-	return j.FreeDoomed(context.WithoutCancel(ctx))
+	return j.FreeReplaced(context.WithoutCancel(ctx))
 }
 
 // splitOldVolumes sorts the volumes of a guest that is being replaced into those to delete and

@@ -116,7 +116,9 @@ func (w *work) end(ctx context.Context) (err error) {
 		}
 	}
 	if dir := w.Text(copyKey); strings.HasPrefix(filepath.Base(dir), copyName) {
-		err = errors.Join(err, os.RemoveAll(dir))
+		if e := os.RemoveAll(dir); e != nil {
+			w.Log.Warnf("remove the temporary copy %s: %s", dir, e)
+		}
 	}
 	for _, key := range []string{frozenKey, stoppedKey, snapshotKey, copyKey} { // the next guest of the task has its own
 		if w.Text(key) != "" {

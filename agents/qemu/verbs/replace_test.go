@@ -255,3 +255,18 @@ func TestATemplateCanBeRestoredAsAnOrdinaryVM(t *testing.T) {
 	n.do(Restore, 100, "archive", n.archiveOf("scsi0: local:100/base-100-disk-0.qcow2\ntemplate: 1\n"), "template", "0")
 	n.has(100, "!template: 1", "!base-")
 }
+
+func TestARestoreOverALostStorageSucceeds(t *testing.T) {
+	n := newNode(t)
+	n.do(Create, 100, blank("scsi0", "local:0.01")...)
+	path := n.archiveOf(n.conf(100))
+	storages, err := n.Tree.ReadFile("storage.cfg")
+	n.must(err)
+	n.must(n.Tree.Save("storage.cfg", append(storages, "\ndir: lost\n\tpath "+n.TempDir()+"\n\tis_mountpoint 1\n\tcontent images\n"...)))
+	n.must(n.Tree.Save("qemu-server/100.conf", []byte(strings.Replace(n.conf(100), "local:", "lost:", 1))))
+	log, err := n.task(Restore, 100, "archive", path, "force", "1", "storage", "local")
+	if want := "'pvesm free lost:100/vm-100-disk-0.raw'"; err != nil || !strings.Contains(log, want) {
+		t.Errorf("got %v, want success and a warning with %s:\n%s", err, want, log)
+	}
+	n.has(100, "scsi0: local:", "!lock:")
+}

@@ -191,7 +191,10 @@ func (j Work) catchUp(ctx context.Context, s *source, begins bool) (err error) {
 		return j.giveUpLive(ctx, errors.Join(server.Err(), err))
 	}
 	j.ChangeSeries(ctx)
-	return errors.Join(j.removeScratchFiles(), j.RemoveLock(ctx, j.VMID, guestkit.LockCreate), j.FreeDoomed(ctx))
+	if err := j.removeScratchFiles(); err != nil {
+		j.Log.Warnf("could not remove the temporary files of the restore: %s", err)
+	}
+	return errors.Join(j.RemoveLock(ctx, j.VMID, guestkit.LockCreate), j.FreeReplaced(ctx))
 }
 
 // startLocked lets the VM run, which nobody else may touch yet.
