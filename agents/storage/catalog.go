@@ -101,6 +101,17 @@ var sizeWithUnit = lazyregexp.New(`^\d+(\.\d+)?(?i:[KMGT]i?B?)$`)
 // Path returns the file or device of a volume ID; an absolute path is its own.
 func (c Catalog) Path(text string) (string, error) { return c.SnapshotPath(text, "") }
 
+// MountedPath is Path, and first activates a volume that has no path while it is not mounted.
+func (c Catalog) MountedPath(ctx context.Context, text string) (string, error) {
+	if path, err := c.Path(text); !errors.Is(err, ErrNotMounted) {
+		return path, err
+	}
+	if err := c.ActivateVolumes(ctx, "", text); err != nil {
+		return "", err
+	}
+	return c.Path(text)
+}
+
 // SnapshotPath is Path of a snapshot of a volume, or of the volume itself for "".
 func (c Catalog) SnapshotPath(text, snapshot string) (string, error) {
 	if filepath.IsAbs(text) {
@@ -133,6 +144,9 @@ func (c Catalog) Alloc(ctx context.Context, id string, r Request) (made ID, err 
 		return ID{}, err
 	}
 	if err := s.Keeps(s.Content().TypeOfNew(owner.Kind, r.Format, r.Name)); err != nil {
+		return ID{}, err
+	}
+	if err := c.checkSizeIsGiven(s, r); err != nil {
 		return ID{}, err
 	}
 	if isGenerated := guest.IsCloudInit(id + ":" + r.Name); !isGenerated { // a start may have to create that

@@ -1,6 +1,10 @@
 package storage
 
-import "slices"
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
 
 // A Formatter is a type of storage whose volumes can have other formats than raw.
 type Formatter interface {
@@ -18,4 +22,15 @@ func (c Catalog) Formats(s *Config) (supported []string, standard string) {
 		standard = format
 	}
 	return supported, standard
+}
+
+// ErrNeedsSize refuses a container's volume without a limit on a storage of block devices.
+var ErrNeedsSize = errors.New("needs a size")
+
+func (c Catalog) checkSizeIsGiven(s *Config, r Request) error {
+	isUnlimited := r.Format == Subvol && r.Bytes == 0
+	if formats, _ := c.Formats(s); isUnlimited && s.Path() == "" && !slices.Contains(formats, Subvol) {
+		return fmt.Errorf("a volume on storage '%s' %w", s.ID, ErrNeedsSize)
+	}
+	return nil
 }

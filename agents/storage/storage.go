@@ -33,7 +33,8 @@ type Plugin interface {
 	// Parse understands a volume name of this type.
 	Parse(name string) (Volume, error)
 
-	// Path returns the file or device of a volume, or of its snapshot.
+	// Path returns the file or device of a volume, or of its snapshot. A volume
+	// that is a file system of its own has none while it is not mounted: ErrNotMounted.
 	Path(c *Config, v Volume, snapshot string) (string, error)
 
 	// Activate makes a storage usable. It is harmless when repeated and must
@@ -67,6 +68,7 @@ type Plugin interface {
 //	size, as the guest sees it            Size               Sizer
 //	new, gone                             Alloc, Free        Plugin
 //	snapshots of a volume                 Snapshot, Rollback Snapshotter, RollbackChecker, Chainer
+//	does another program hold it?         Check...NotHeld    Holdable
 //	base, linked clone                    CreateBase, Clone  Cloner
 //	full copy, also to another storage    Copy, Convert      Path or Blockdever
 //	grow                                  Resize             Resizer
@@ -230,6 +232,9 @@ type (
 
 // ErrUnsupported says that a type of storage cannot do what was asked.
 var ErrUnsupported = errors.New("not supported by this type of storage")
+
+// ErrNotMounted says that a volume has no path until it is activated.
+var ErrNotMounted = errors.New("is not mounted")
 
 // A BlockedError says which newer snapshots a rollback would destroy.
 type BlockedError struct {

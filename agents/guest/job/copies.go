@@ -68,7 +68,7 @@ func (j Job) hasNestedFiles(ctx context.Context, volume, snapshot string) (bool,
 	if snapshot != "" || !j.isDirectory(volume) {
 		return false, nil
 	}
-	path, err := j.Catalog.Path(volume)
+	path, err := j.Catalog.MountedPath(ctx, volume)
 	if err != nil {
 		return false, err
 	}
@@ -79,10 +79,10 @@ func (j Job) hasNestedFiles(ctx context.Context, volume, snapshot string) (bool,
 // or device is missing, since a migrating guest may be paused meanwhile.
 func (j Job) CheckCopyExists(ctx context.Context, volume string) error {
 	path, err := j.Catalog.Path(volume)
-	if err != nil {
-		return err
+	if err == nil {
+		_, err = os.Stat(path)
 	}
-	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
+	if !errors.Is(err, os.ErrNotExist) && !errors.Is(err, storage.ErrNotMounted) {
 		return err
 	}
 	isGone, err := j.IsGone(ctx, volume)

@@ -138,7 +138,7 @@ func newWorld(kind layout.Kind, content string) *world {
 }
 
 func (w *world) snapshots() *Snapshots {
-	s := &Snapshots{Files: w, Volumes: w, Runner: (*guestRunner)(w), Now: func() time.Time { return time.Unix(1234567890, 0) }, Warn: func(string, ...any) {}}
+	s := &Snapshots{Files: w, Volumes: w, Checks: w, Runner: (*guestRunner)(w), Now: func() time.Time { return time.Unix(1234567890, 0) }, Warn: func(string, ...any) {}}
 	if w.kind == layout.QEMU {
 		s.Memory = (*memory)(w)
 	}
@@ -216,6 +216,17 @@ func (w *world) DeleteSnapshot(_ context.Context, v guest.Volume, name string) e
 
 func (w *world) RollbackPossible(_ context.Context, v guest.Volume, name string) error {
 	return w.volume("possible", v, name, map[string]string{})
+}
+
+func (w *world) CheckNotHeld(_ context.Context, v guest.Volume) error {
+	if err := w.fails["open "+v.Volume]; err != nil && !w.running {
+		return err
+	}
+	return w.fails["held "+v.Volume]
+}
+
+func (w *world) DeletePossible(_ context.Context, v guest.Volume, _ string) error {
+	return w.fails["held "+v.Volume]
 }
 
 func (w *world) Rollback(_ context.Context, v guest.Volume, name string) error {

@@ -25,7 +25,7 @@ func (s *Snapshots) Delete(ctx context.Context, vmid uint32, name string, force 
 func (s *Snapshots) remove(ctx context.Context, vmid uint32, name string, how removal) error {
 	asked := how.only == nil && !how.again
 	if asked {
-		if err := s.activate(ctx, vmid, name); err != nil && !how.force { // else each volume that fails gets a warning
+		if err := s.deletePossible(ctx, vmid, name); err != nil && !how.force { // else each volume that fails gets a warning
 			return err
 		}
 	}
@@ -52,8 +52,8 @@ func (s *Snapshots) remove(ctx context.Context, vmid uint32, name string, how re
 	return s.Files.Edit(ctx, vmid, func(c *guest.Config) error { return unlink(c, name, handled) })
 }
 
-// activate makes the volumes of a snapshot usable.
-func (s *Snapshots) activate(ctx context.Context, vmid uint32, name string) error {
+// deletePossible activates and checks all volumes of a snapshot, before the guest is locked.
+func (s *Snapshots) deletePossible(ctx context.Context, vmid uint32, name string) error {
 	c, err := s.Files.Load(ctx, vmid)
 	if err != nil {
 		return err
@@ -62,7 +62,19 @@ func (s *Snapshots) activate(ctx context.Context, vmid uint32, name string) erro
 	if err != nil {
 		return err
 	}
-	return s.Volumes.Activate(ctx, disks(c.Kind, snap))
+	volumes := disks(c.Kind, snap)
+	if err := s.Volumes.Activate(ctx, volumes); err != nil {
+		return err
+	}
+	if err := removable(c); err != nil {
+		return err
+	}
+	for _, v := range volumes {
+		if err := s.Checks.DeletePossible(ctx, v, name); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // removable makes the checks before a snapshot is removed.

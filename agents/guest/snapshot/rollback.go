@@ -36,7 +36,11 @@ func (s *Snapshots) Rollback(ctx context.Context, vmid uint32, name string) erro
 		return err
 	}
 	// Nobody can start it from here on.
-	if err := s.stop(ctx, vmid); err != nil {
+	err = s.stop(ctx, vmid)
+	if err == nil {
+		err = s.checkNotHeld(ctx, volumes) // not every other user can be told from a running guest
+	}
+	if err != nil {
 		return errors.Join(err, s.Files.Edit(context.WithoutCancel(ctx), vmid, func(c *guest.Config) error {
 			c.Unlock(guestkit.LockRollback)
 			return nil
@@ -96,12 +100,23 @@ func (s *Snapshots) rollbackPossible(ctx context.Context, c *guest.Config, name 
 		return err
 	}
 	for _, v := range volumes {
-		if err := s.Volumes.RollbackPossible(ctx, v, name); err != nil {
+		if err := s.Checks.RollbackPossible(ctx, v, name); err != nil {
 			return err
 		}
 	}
-	_, err = returnable(c, name)
-	return err
+	if _, err := returnable(c, name); err != nil {
+		return err
+	}
+	return s.checkNotHeld(ctx, volumes)
+}
+
+func (s *Snapshots) checkNotHeld(ctx context.Context, volumes []guest.Volume) error {
+	for _, v := range volumes {
+		if err := s.Checks.CheckNotHeld(ctx, v); err != nil {
+			return fmt.Errorf("can't rollback, %w", err)
+		}
+	}
+	return nil
 }
 
 var errTemplate = errors.New("you can't rollback if vm is a template")

@@ -27,9 +27,17 @@ type Volumes interface {
 	Activate(ctx context.Context, volumes []guest.Volume) error
 	Snapshot(ctx context.Context, v guest.Volume, name string) error
 	DeleteSnapshot(ctx context.Context, v guest.Volume, name string) error
+	Rollback(ctx context.Context, v guest.Volume, name string) error
+}
+
+// Checks refuses a volume on which a rollback or a deletion would fail, before any volume is changed.
+type Checks interface {
 	// RollbackPossible refuses a volume that cannot return to the snapshot.
 	RollbackPossible(ctx context.Context, v guest.Volume, name string) error
-	Rollback(ctx context.Context, v guest.Volume, name string) error
+	// CheckNotHeld refuses a volume that something other than the running guest uses.
+	CheckNotHeld(ctx context.Context, v guest.Volume) error
+	// DeletePossible refuses a snapshot that the volume's storage would not delete.
+	DeletePossible(ctx context.Context, v guest.Volume, name string) error
 }
 
 // Runner knows and changes whether the guest runs.
@@ -64,6 +72,7 @@ type Memory interface {
 type Snapshots struct {
 	Files   Files
 	Volumes Volumes
+	Checks  Checks
 	Runner  Runner
 	Memory  Memory // nil: the guests' memory cannot be saved
 	Now     func() time.Time

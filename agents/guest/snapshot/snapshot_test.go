@@ -170,3 +170,27 @@ func TestDeleteListsVolumesThatNothingNamesAnyMore(t *testing.T) {
 		t.Errorf("file\n%s\nwant\n%s", w.content, want)
 	}
 }
+
+func TestAHeldDiskIsRefusedBeforeAnyDiskChanges(t *testing.T) {
+	const content = "scsi0: local:a\nscsi1: local:b\n\n[s1]\nscsi0: local:a\nscsi1: local:b\n"
+	errHeld := errors.New("in use")
+	rollback := func(s *Snapshots) error { return s.Rollback(t.Context(), 100, "s1") }
+	for name, c := range map[string]struct {
+		fails        string
+		do           func(*Snapshots) error
+		keepsRunning bool
+	}{
+		"rollback":               {"held local:b", rollback, true},
+		"noticed after the stop": {"open local:b", rollback, false},
+		"deletion":               {"held local:b", func(s *Snapshots) error { return s.Delete(t.Context(), 100, "s1", false) }, true},
+	} {
+		w := newWorld(layout.QEMU, content)
+		w.running, w.fails[c.fails] = true, errHeld
+		if err := c.do(w.snapshots()); !errors.Is(err, errHeld) {
+			t.Errorf("%s: got %v, want %v", name, err, errHeld)
+		}
+		if w.content != content || w.running != c.keepsRunning || len(w.rolledBack)+len(w.deleted) > 0 {
+			t.Errorf("%s: took the steps %q, and left\n%s", name, w.log, w.content)
+		}
+	}
+}

@@ -46,7 +46,8 @@ type Work struct {
 func (j Work) snapshots() *Snapshots {
 	j.lackedSnapshot = map[string]bool{}
 	return &Snapshots{
-		Files: j.Files, Volumes: volumes{j}, Runner: runner{j}, Memory: j.Memory, Behind: j.Behind, Now: time.Now, Warn: j.Log.Warnf,
+		Files: j.Files, Volumes: volumes{j}, Checks: volumes{j}, Runner: runner{j}, Memory: j.Memory, Behind: j.Behind,
+		Now: time.Now, Warn: j.Log.Warnf,
 		Returned: func() error { return j.Keep(job.BegunKey, "1") },
 	}
 }

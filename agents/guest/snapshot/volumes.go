@@ -80,6 +80,31 @@ func (j volumes) RollbackPossible(ctx context.Context, v guest.Volume, name stri
 	return j.Catalog.RollbackPossible(ctx, v.Volume, name)
 }
 
+// CheckNotHeld refuses a volume that is to be rolled back and that something other than the guest uses.
+func (j volumes) CheckNotHeld(ctx context.Context, v guest.Volume) error {
+	isForeign, err := j.isSharedByAnother(ctx, v)
+	if err != nil {
+		return err
+	}
+	if isForeign {
+		return nil
+	}
+	running, err := j.Running(ctx, j.VMID)
+	if err != nil {
+		return err
+	}
+	return j.Catalog.CheckVolumeNotHeld(ctx, v.Volume, running)
+}
+
+// DeletePossible refuses a snapshot that is held, unless it is another guest's and so is kept anyway.
+func (j volumes) DeletePossible(ctx context.Context, v guest.Volume, name string) error {
+	held := j.Catalog.CheckSnapshotNotHeld(ctx, v.Volume, name)
+	if held != nil && errors.Is(j.Catalog.CheckSnapshotOwner(ctx, v.Volume, name), storage.ErrNotOwner) {
+		return nil
+	}
+	return held
+}
+
 // isSharedByAnother reports whether a drive is a shared or read-only disk that another guest owns.
 func (j volumes) isSharedByAnother(ctx context.Context, v guest.Volume) (bool, error) {
 	if m, _ := inventory.MentionOf(v); !m.Shares {

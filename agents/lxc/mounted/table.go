@@ -3,7 +3,7 @@ package mounted
 import (
 	"slices"
 
-	"etcpve/cfs/format/guest"
+	"etcpve/agents/storage/mounts"
 	"etcpve/cfs/layout/mounttable"
 )
 
@@ -27,25 +27,21 @@ func (t Table) Shows(path string) bool {
 
 // isHidden reports whether a mount, or one that it is on, has a sibling that covers it.
 func (t Table) isHidden(e entry) bool {
-	return slices.ContainsFunc(t, func(other entry) bool {
-		if other.ID == e.Parent {
-			return other.ID != e.ID && other.ID != other.Parent && t.isHidden(other)
-		}
-		return other.Parent == e.Parent && other.Mountpoint != e.Mountpoint && guest.Covers(other.Mountpoint, e.Mountpoint)
-	})
+	_, isHidden := mounts.Table{Table: mounttable.Table(t)}.HiddenBy(e)
+	return isHidden
 }
 
 // IsAmbiguous reports whether a path has a mount that an unmount of this path would not remove.
 func (t Table) IsAmbiguous(path string) bool {
-	mounts := t.at(path)
-	return len(mounts) > 1 || slices.ContainsFunc(mounts, t.isHidden)
+	stack := t.at(path)
+	return len(stack) > 1 || slices.ContainsFunc(stack, t.isHidden)
 }
 
 // Copies counts the mounts at a path that show the same directory as the lowest one.
 func (t Table) Copies(path string) (count int) {
-	mounts := slices.DeleteFunc(t.at(path), t.isHidden)
-	for _, e := range mounts {
-		if e.Device() == mounts[0].Device() && e.Root == mounts[0].Root {
+	stack := slices.DeleteFunc(t.at(path), t.isHidden)
+	for _, e := range stack {
+		if e.Device() == stack[0].Device() && e.Root == stack[0].Root {
 			count++
 		}
 	}

@@ -32,7 +32,7 @@ func (d Disks) Grow(ctx context.Context, key, volume string, bytes int64) error 
 	if err != nil {
 		return err
 	}
-	path, err := d.Catalog.Path(volume)
+	path, err := d.Catalog.MountedPath(ctx, volume)
 	if err != nil {
 		return err
 	}

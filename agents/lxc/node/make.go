@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 
@@ -51,7 +52,11 @@ func (n Node) Volume(ctx context.Context, j job.Job, vmid uint32, w *job.Wish, m
 		r.Bytes = 0
 	}
 	r.Format = n.Format(s, r.Bytes)
-	if err := j.Allocate(ctx, vmid, w, storageID, r); err != nil {
+	err = j.Allocate(ctx, vmid, w, storageID, r)
+	if errors.Is(err, storage.ErrNeedsSize) {
+		return fmt.Errorf("%w; give one in GiB, as in --%s %s:8", err, w.Volume.Key, storageID)
+	}
+	if err != nil {
 		return err
 	}
 	if err := j.MarkBackedUp(ctx, vmid, w.Volume.Volume); err != nil {

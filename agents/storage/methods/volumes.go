@@ -126,7 +126,7 @@ func (d domain) volume(ctx context.Context, c *method.Call) (any, error) {
 	if i < 0 {
 		return nil, fmt.Errorf("no such volume '%s'", id)
 	}
-	path, err := d.Path(id)
+	path, err := d.MountedPath(ctx, id)
 	if err != nil {
 		return nil, err
 	}

@@ -21,8 +21,8 @@ func vmidOf(c *cli.Call) uint32 {
 	return uint32(n)
 }
 
-func (p Node) path(_ context.Context, c *cli.Call) error {
-	path, err := p.Path(c.Value("volume"))
+func (p Node) path(ctx context.Context, c *cli.Call) error {
+	path, err := p.MountedPath(ctx, c.Value("volume"))
 	if err != nil {
 		return err
 	}

@@ -99,6 +99,16 @@ func (p Plugin) RollbackPossible(ctx context.Context, c *storage.Config, v stora
 	return p.pool(c).RollbackPossible(ctx, c, v, name)
 }
 
+// CheckVolumeNotHeld refuses a volume that the server has mounted, mapped or opened.
+func (p Plugin) CheckVolumeNotHeld(ctx context.Context, c *storage.Config, v storage.Volume, guestRuns bool) error {
+	return p.pool(c).CheckVolumeNotHeld(ctx, c, v, guestRuns)
+}
+
+// CheckSnapshotNotHeld refuses a snapshot that the server would not delete.
+func (p Plugin) CheckSnapshotNotHeld(ctx context.Context, c *storage.Config, v storage.Volume, name string) error {
+	return p.pool(c).CheckSnapshotNotHeld(ctx, c, v, name)
+}
+
 // Rollback returns a volume to its newest state, with nobody looking.
 func (p Plugin) Rollback(ctx context.Context, c *storage.Config, v storage.Volume, name string) error {
 	if err := p.RollbackPossible(ctx, c, v, name); err != nil {

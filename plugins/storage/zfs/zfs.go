@@ -39,6 +39,7 @@ var _ interface {
 	storage.Plugin
 	storage.Snapshotter
 	storage.RollbackChecker
+	storage.Holdable
 	storage.Cloner
 	storage.Resizer
 	storage.Sizer

@@ -62,7 +62,7 @@ func (p Plugin) destroy(ctx context.Context, words ...string) error {
 			_ = p.do(ctx, "udevadm", "settle", "--timeout=30") // where there is udev; the tries follow either way
 			continue
 		case try > busyTries:
-			if users, _ := block.Users(ctx, p.run, "/dev/zvol/"+words[len(words)-1]); users != "" { // a file system has no device
+			if users, _ := block.Users(ctx, p.run, zvolDevice(words[len(words)-1])); users != "" { // a file system has no device
 				err = fmt.Errorf("%w: in use by %s", err, users)
 			}
 			return err

@@ -68,7 +68,7 @@ func TestGoldenZFS(t *testing.T) {
 	for _, c := range cases {
 		golden.Case(t, "storage", c.Name, func(t *testing.T) {
 			m := s.machine()
-			play := storagetest.Play{Plugin: zfspool.New(m), Machine: m, Dataset: func(file string) string { return s.Storage.Pool + "/" + file },
+			play := storagetest.Play{Plugin: zfspool.WithMounts(m, m.Mounts), Machine: m, Dataset: func(file string) string { return s.Storage.Pool + "/" + file },
 				Config: &storage.Config{ID: s.Storage.ID, Type: "zfspool", Values: map[string]string{
 					"pool": s.Storage.Pool, "mountpoint": s.Storage.Mountpoint, "content": strings.Join(s.Storage.Content, ",")}}}
 			for _, step := range c.Steps {

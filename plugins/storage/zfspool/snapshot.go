@@ -69,7 +69,10 @@ func (p Plugin) RollbackPossible(ctx context.Context, c *storage.Config, v stora
 	if err != nil {
 		return err
 	}
-	return rollbackPossible(v, names, name)
+	if err := rollbackPossible(v, names, name); err != nil {
+		return err
+	}
+	return p.checkNewerMarks(ctx, set(c, v.File), name)
 }
 
 func rollbackPossible(v storage.Volume, names []string, name string) error {
@@ -108,7 +111,7 @@ func (p Plugin) Rollback(ctx context.Context, c *storage.Config, v storage.Volum
 	if err := p.doUnmounting(ctx, set(c, v.File), "zfs", "unmount", set(c, v.File)); err != nil {
 		return nil // it was not mounted, or a guest keeps it busy and sees the new content
 	}
-	return p.do(ctx, "zfs", "mount", set(c, v.File))
+	return p.mount(ctx, c, set(c, v.File))
 }
 
 // CreateBase renames a volume and keeps its state.
@@ -158,5 +161,5 @@ func (p Plugin) Clone(ctx context.Context, c *storage.Config, v storage.Volume, 
 	if err := r.Choose(name); err != nil {
 		return "", err
 	}
-	return name, p.create(ctx, append(argv, set(c, v.File)+"@"+baseSnapshot), set(c, file), prefix == "vm")
+	return name, p.create(ctx, c, append(argv, set(c, v.File)+"@"+baseSnapshot), set(c, file), prefix == "vm")
 }

@@ -3,6 +3,8 @@
 //
 // Linked clones use the snapshot __base__ of a base volume. It creates no pools, and destroys only
 // datasets that are named as guest volumes.
+//
+// The path of a container's volume is never computed: it is where the kernel has the dataset mounted.
 package zfspool
 
 import (
@@ -19,14 +21,20 @@ import (
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/space"
 	"etcpve/agents/storage/zpoolstatus"
+	"etcpve/cfs/layout/mounttable"
 	"etcpve/plugins/storage/block"
 )
 
 // Plugin is the type.
-type Plugin struct{ run storage.Runner }
+type Plugin struct {
+	run    storage.Runner
+	mounts func() (mounttable.Table, error)
+}
 
 // New returns the type.
-func New(run storage.Runner) Plugin { return Plugin{run} }
+func New(run storage.Runner) Plugin {
+	return Plugin{run, func() (mounttable.Table, error) { return mounttable.Read(mounttable.Own) }}
+}
 
 var _ interface {
 	storage.Plugin
@@ -68,16 +76,18 @@ func (Plugin) Formats(*storage.Config) []string { return []string{"raw", "subvol
 // set is the data set of a volume.
 func set(c *storage.Config, file string) string { return c.Value("pool") + "/" + file }
 
-// Path returns the device of a volume, or the directory of a container's.
-func (Plugin) Path(c *storage.Config, v storage.Volume, snapshot string) (string, error) {
-	if v.Format == "subvol" {
-		path := cmp.Or(c.Value("mountpoint"), "/"+c.Value("pool")) + "/" + v.File
-		if snapshot != "" {
-			path += "/.zfs/snapshot/" + snapshot
+func zvolDevice(dataset string) string { return "/dev/zvol/" + dataset }
+
+// Path returns the device of a volume, or the directory at which a container's is mounted.
+func (p Plugin) Path(c *storage.Config, v storage.Volume, snapshot string) (string, error) {
+	if v.Format == storage.Subvol {
+		dir, err := p.directory(set(c, v.File))
+		if err == nil && snapshot != "" {
+			dir += "/.zfs/snapshot/" + snapshot
 		}
-		return path, nil
+		return dir, err
 	}
-	path := "/dev/zvol/" + set(c, v.File)
+	path := zvolDevice(set(c, v.File))
 	if snapshot != "" {
 		path += "@" + snapshot
 	}
@@ -137,7 +147,7 @@ func (p Plugin) Damage(ctx context.Context, c *storage.Config) (string, error) {
 	return fmt.Sprintf("ZFS pool '%s' %s", pool(c), pools[0].DataErrors()), nil
 }
 
-// Complete finds out where the directories of containers will be.
+// Complete records where the storage's dataset is mounted, which Proxmox VE needs in its storage.cfg.
 func (p Plugin) Complete(ctx context.Context, c *storage.Config) map[string]string {
 	if c.Value("mountpoint") != "" {
 		return nil
@@ -265,15 +275,20 @@ func (p Plugin) Alloc(ctx context.Context, c *storage.Config, r storage.Request)
 	if err := r.Choose(name); err != nil {
 		return "", err
 	}
-	return name, p.create(ctx, argv, set(c, name), prefix == "vm")
+	return name, p.create(ctx, c, argv, set(c, name), prefix == "vm")
 }
 
 // create runs a command that creates a dataset. It waits for the device of a zvol, because a
 // program that opened its path too early would create a plain file there.
-func (p Plugin) create(ctx context.Context, argv []string, dataset string, isZvol bool) error {
+func (p Plugin) create(ctx context.Context, c *storage.Config, argv []string, dataset string, isZvol bool) error {
+	if !isZvol {
+		if err := p.mountParents(ctx, c, ""); err != nil {
+			return err
+		}
+	}
 	err := p.do(ctx, append(argv, dataset)...)
 	if err == nil && isZvol {
-		_ = p.awaitDevice(ctx, "/dev/zvol/"+dataset) // the volume exists either way, and its activation reports a missing device
+		_ = p.awaitDevice(ctx, zvolDevice(dataset)) // the volume exists either way, and its activation reports a missing device
 	}
 	return err
 }
@@ -397,11 +412,7 @@ func (p Plugin) ActivateVolume(ctx context.Context, c *storage.Config, v storage
 		}
 		return nil
 	}
-	rows, err := p.ask(ctx, "zfs", "get", "-Hp", "-o", "value", "mounted", set(c, v.File))
-	if err != nil || len(rows) == 1 && rows[0][0] == "yes" {
-		return err
-	}
-	return p.do(ctx, "zfs", "mount", set(c, v.File))
+	return p.mount(ctx, c, set(c, v.File))
 }
 
 // awaitDevice waits until udev has linked the device of a zvol.
@@ -502,6 +513,11 @@ func (p Plugin) Import(ctx context.Context, c *storage.Config, v storage.Volume,
 		return fmt.Errorf("volume '%s' does not exist: its snapshot '%s' is missing", v.Name, s.Base)
 	default:
 		if options, err = p.inheritEncryption(ctx, c); err != nil {
+			return err
+		}
+	}
+	if v.Format == storage.Subvol {
+		if err := p.mountParents(ctx, c, ""); err != nil {
 			return err
 		}
 	}

@@ -31,7 +31,7 @@ func TestConforms(t *testing.T) {
 	for _, format := range []string{"raw", "subvol"} {
 		t.Run(format, func(t *testing.T) {
 			m := zfspooltest.New("tank/vms")
-			storagetest.Run(t, storagetest.Subject{Plugin: zfspool.New(m), Config: config(), Format: format, Limit: true,
+			storagetest.Run(t, storagetest.Subject{Plugin: zfspool.WithMounts(m, m.Mounts), Config: config(), Format: format, Limit: true,
 				Write: m.Write, Read: m.Read, How: "simulated commands"})
 		})
 	}
@@ -52,6 +52,7 @@ $ zfs get -Hp -o value keystatus tank/vms
 $ zfs create -s -b 16k -V 2048k tank/vms/vm-100-disk-0
 $ udevadm wait --timeout=10 /dev/zvol/tank/vms/vm-100-disk-0
 `+listing+`
+`+listFileSystems+`tank/vms tank
 $ zfs create -o acltype=posixacl -o xattr=sa -o refquota=none tank/vms/subvol-101-disk-0
 $ zfs rename tank/vms/vm-100-disk-0 tank/vms/base-100-disk-0
 $ zfs snapshot tank/vms/base-100-disk-0@__base__
@@ -125,7 +126,7 @@ func TestStepsOfAGuestsVolumes(t *testing.T) {
 		t.Fatal(err)
 	}
 	m := zfspooltest.New("tank/vms")
-	play := storagetest.Play{Plugin: zfspool.New(m), Machine: m, Config: config(), Dataset: func(file string) string { return "tank/vms/" + file }}
+	play := storagetest.Play{Plugin: zfspool.WithMounts(m, m.Mounts), Machine: m, Config: config(), Dataset: func(file string) string { return "tank/vms/" + file }}
 	for _, step := range steps {
 		play.Do(t, step)
 	}
@@ -198,7 +199,7 @@ func TestAVolumeWithAChildDatasetIsNeitherCopiedNorFreed(t *testing.T) {
 	const volume, dataset = "tank:subvol-100-disk-0", "tank/vms/subvol-100-disk-0"
 	m := zfspooltest.New("tank/vms")
 	m.Sets[dataset], m.Sets[dataset+"/db"] = &zfspooltest.Dataset{}, &zfspooltest.Dataset{}
-	c := storage.Catalog{Tree: pvefs.At(t.TempDir()), Node: "n1", Locks: t.TempDir(), Run: m, Plugins: map[string]storage.Plugin{"zfspool": zfspool.New(m)}}
+	c := storage.Catalog{Tree: pvefs.At(t.TempDir()), Node: "n1", Locks: t.TempDir(), Run: m, Plugins: map[string]storage.Plugin{"zfspool": zfspool.WithMounts(m, m.Mounts)}}
 	if err := os.WriteFile(c.Tree.Path("storage.cfg"), []byte("zfspool: tank\n\tpool tank/vms\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -212,7 +213,7 @@ func TestAVolumeWithAChildDatasetIsNeitherCopiedNorFreed(t *testing.T) {
 }
 
 func TestSnapshotsOfAContainersVolume(t *testing.T) {
-	p := zfspool.New(hosttest.New(t, strings.ReplaceAll(`
+	p := scripted(t, nil, strings.ReplaceAll(`
 $ zfs get -Hp -o value refquota SET
 > 20971520
 $ zfs snapshot -o pve-storage:refquota=20971520 SET@one
@@ -223,11 +224,14 @@ $ zfs get -Hp -o value pve-storage:refquota SET@one
 > 20971520
 $ zfs set refquota=20480k SET
 $ zfs unmount SET
+`+listFileSystems+`-r SET
+> SET	/SET	on
+`+listFileSystems+`tank/vms tank
 $ zfs mount SET
 $ zfs destroy SET@gone
 ! could not find any snapshots to destroy; check snapshot names.
 = 1
-`, "SET", "tank/vms/subvol-100-disk-0")))
+`, "SET", "tank/vms/subvol-100-disk-0"))
 	v, err := p.Parse("subvol-100-disk-0")
 	ctx, c := t.Context(), config()
 	if err := errors.Join(err, p.Snapshot(ctx, c, v, "one"), p.Rollback(ctx, c, v, "one"), p.DeleteSnapshot(ctx, c, v, "gone")); err != nil {

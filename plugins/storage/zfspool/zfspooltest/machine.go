@@ -14,8 +14,11 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/moby/sys/mountinfo"
+
 	"etcpve/agents/kit/host"
 	"etcpve/agents/storage/storagetest"
+	"etcpve/cfs/layout/mounttable"
 )
 
 // A Machine has a pool.
@@ -35,13 +38,13 @@ type Dataset struct {
 	Origin            string
 	Content           byte
 
-	txg     int
-	mounted bool
+	txg         int
+	isUnmounted bool
 }
 
 // New returns a machine with a pool, or a data set that takes its place.
 func New(pool string) *Machine {
-	m := &Machine{pool: pool, Sets: map[string]*Dataset{pool: {mounted: true}, pool + "/data": {}}}
+	m := &Machine{pool: pool, Sets: map[string]*Dataset{pool: {}, pool + "/data": {}}}
 	if root, _, below := strings.Cut(pool, "/"); below {
 		m.Sets[root] = &Dataset{}
 	}
@@ -65,6 +68,8 @@ func (m *Machine) Run(_ context.Context, c host.Command) ([]byte, error) {
 			return nil, fmt.Errorf("cannot open '%s': no such pool", name)
 		}
 		return []byte(m.pool + "\n"), nil
+	case "lsblk":
+		return nil, nil
 	case "dd":
 		return nil, m.dd(c)
 	}
@@ -82,7 +87,7 @@ func (m *Machine) Run(_ context.Context, c host.Command) ([]byte, error) {
 	}
 	work := map[string]func(map[string]string, []string) (string, error){
 		"get": m.get, "set": m.set, "list": m.list, "create": m.create, "destroy": m.destroy, "snapshot": m.snapshot,
-		"rollback": m.rollback, "rename": m.rename, "clone": m.clone, "mount": m.mount, "unmount": m.mount,
+		"rollback": m.rollback, "rename": m.rename, "clone": m.clone, "mount": m.mount, "unmount": m.unmount,
 	}[c.Argv[1]]
 	if work == nil {
 		return nil, m.stream(c, rest)
@@ -125,7 +130,7 @@ func (m *Machine) get(options map[string]string, rest []string) (string, error) 
 	var b strings.Builder
 	for _, property := range strings.Split(rest[0], ",") {
 		fmt.Fprintln(&b, map[string]string{"available": "1000000000", "used": "5000", "encryption": "off", "volsize": fmt.Sprint(d.Volsize),
-			"refquota": fmt.Sprint(d.Refquota), "mounted": map[bool]string{true: "yes", false: "no"}[d.mounted]}[property])
+			"refquota": fmt.Sprint(d.Refquota)}[property])
 	}
 	return b.String(), nil
 }
@@ -161,6 +166,18 @@ func (m *Machine) list(options map[string]string, rest []string) (string, error)
 		return "", err
 	}
 	var b strings.Builder
+	if options["-tfilesystem"] != "" {
+		for _, name := range slices.Sorted(slices.Values(rest)) {
+			fmt.Fprintf(&b, "%s\t%s\ton\n", name, m.mountpoint(name))
+		}
+		return b.String(), nil
+	}
+	if options["-tsnapshot,bookmark"] != "" {
+		for _, name := range m.snapshotsOf(rest[0]) {
+			fmt.Fprintf(&b, "%s\t%d\t0\t\n", name, m.Sets[name].txg)
+		}
+		return b.String(), nil
+	}
 	if options["-tsnapshot"] != "" {
 		for _, name := range m.snapshotsOf(rest[0]) {
 			fmt.Fprintln(&b, name)
@@ -194,7 +211,6 @@ func (m *Machine) create(options map[string]string, rest []string) (string, erro
 			d.Refquota = bytesOf(value)
 		}
 	}
-	d.mounted = !d.Volume
 	return m.add(rest[0], d)
 }
 
@@ -258,10 +274,44 @@ func (m *Machine) clone(options map[string]string, rest []string) (string, error
 		return "", err
 	}
 	return m.add(rest[1], &Dataset{Volume: s.Volume, Volsize: s.Volsize, Content: s.Content, Origin: rest[0],
-		Refquota: bytesOf(options["-orefquota"]), mounted: !s.Volume})
+		Refquota: bytesOf(options["-orefquota"])})
 }
 
-func (m *Machine) mount(_ map[string]string, rest []string) (string, error) { return "", nil }
+func (m *Machine) mount(_ map[string]string, rest []string) (string, error) {
+	return "", m.setMounted(rest[0], true)
+}
+
+func (m *Machine) unmount(_ map[string]string, rest []string) (string, error) {
+	return "", m.setMounted(rest[0], false)
+}
+
+func (m *Machine) setMounted(name string, isMounted bool) error {
+	d, err := m.find(name)
+	if err == nil {
+		d.isUnmounted = !isMounted
+	}
+	return err
+}
+
+func (m *Machine) mountpoint(name string) string {
+	if rest, ok := strings.CutPrefix(name, m.pool); ok && m.Mountpoint != "" {
+		return m.Mountpoint + rest
+	}
+	return "/" + name
+}
+
+// Mounts lists the mounted file systems, none of which hides another.
+func (m *Machine) Mounts() (table mounttable.Table, _ error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for name, d := range m.Sets {
+		if !d.Volume && !d.isUnmounted && !strings.Contains(name, "@") {
+			id := len(table) + 1
+			table = append(table, mounttable.Mount{Info: &mountinfo.Info{ID: id, Parent: -id, FSType: "zfs", Source: name, Root: "/", Mountpoint: m.mountpoint(name)}})
+		}
+	}
+	return table, nil
+}
 
 // stream does "zfs send" and "zfs recv", with one byte as the content.
 func (m *Machine) stream(c host.Command, rest []string) error {
