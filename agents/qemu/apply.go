@@ -61,6 +61,7 @@ func (a *Agent) applyLocked(ctx context.Context, vmid uint32, action Action) err
 		power.DoPause: a.pause, power.DoResume: a.resume, power.DoWriteOff: a.writeOff, power.DoCleanUp: a.cleanUp,
 		power.DoRecordCrash: a.blame, power.DoRecordIOError: a.halt, power.DoRetryIO: a.retry, Change: a.change, power.DoAdopt: a.adopt,
 		Reconnect: a.reconnect, BlockNIC: a.blockNIC, UnblockNIC: a.unblockNIC, KeepForBackup: a.keepForBackup, BootAgain: a.bootAgain,
+		DropMemory: a.dropMemory, MoveCloudRecord: a.moveCloudRecord,
 	}
 	if err := steps[action.Verb](ctx, vmid, action); err != nil {
 		err = a.at(action.Desired, err)

@@ -29,6 +29,9 @@ func (a *Agent) holds() hold.Dir { return hold.Dir(a.Locks) }
 // planPower is power.Plan for a VM that a backup or a replication run may hold.
 func planPower(d Desired, s State) power.Decision {
 	goal, status := d.goal(), s.runStatus()
+	if d.file != nil && !status.Phase.Alive() {
+		goal.Unusable = cmp.Or(goal.Unusable, guestkit.CheckSavedMemory(d.file))
+	}
 	hasBackupLock := goal.StartLock == guestkit.LockBackup
 	isKept := s.HasBackup && !d.overridesBackup()
 	if hasBackupLock && s.HasBackup {

@@ -6,24 +6,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
-	"slices"
 
-	"etcpve/agents/guest/conf"
 	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/machine/blockdev"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/agents/qemu/prepare/cloudinit"
 	"etcpve/agents/qemu/prepare/iso"
-	"etcpve/cfs/format/guest"
 )
 
 // A cloudDrive is the cloud-init drive of one VM.
 type cloudDrive struct {
 	VMID    uint32
-	Files   conf.Files
 	RunDir  string // of the node's VMs
 	Volumes Volumes
 }
@@ -144,21 +139,4 @@ func writeRaw(path string, image []byte) error {
 		return err
 	}
 	return errors.Join(f.Sync(), f.Close())
-}
-
-// note keeps with the configuration what its cloud-init drive holds, so
-// that anybody can tell what has changed since.
-func (d cloudDrive) note(ctx context.Context, c cmdline.Config) error {
-	if cloudinit.Drive(c) == "" {
-		return nil
-	}
-	held := guest.NewSection()
-	values := cloudinit.Values(c)
-	for _, key := range slices.Sorted(maps.Keys(values)) {
-		held.Set(key, values[key])
-	}
-	return d.Files.Edit(ctx, d.VMID, func(now *guest.Config) error {
-		now.Special["cloudinit"] = held
-		return nil
-	})
 }

@@ -55,6 +55,7 @@ func (a *Agent) Desired(v *view.View, key string) (Desired, error) {
 		d.inputs, err = readiness.Read(v, d.file)
 	}
 	if err == nil {
+		d.Problems = append(d.Problems, d.misplacedLines()...)
 		d.restricted, err = restrictedNICs(v, vmid, d.Config)
 	}
 	if err != nil {

@@ -59,7 +59,7 @@ func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
 	var marks map[string]replica.Marks
 	command, err := a.raise(ctx, vmid, action, d, from, func() (err error) {
 		if !from.Waits() { // a saved state has its drives open
-			err = a.cloud(vmid).fill(ctx, d.Config)
+			err = a.fillCloudDrive(ctx, d)
 		}
 		marks = a.Bitmaps.For(vmid).Take(d.Config) // after the hookscript, which may write to a volume
 		return err
@@ -67,7 +67,7 @@ func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
 	if err != nil {
 		return explainBaseVolume(vmid, d.Config, err)
 	}
-	if err := errors.Join(a.settle(ctx, d), a.noteLargerStore(ctx, d, command), a.cloud(vmid).note(ctx, d.Config), a.shareAtStart(ctx, vmid, d.Config)); err != nil {
+	if err := errors.Join(a.settle(ctx, d), a.noteLargerStore(ctx, d, command), a.shareAtStart(ctx, vmid, d.Config)); err != nil {
 		return a.failStart(ctx, vmid, action, err)
 	}
 	for _, tap := range command.Taps {

@@ -150,9 +150,7 @@ func (a *Agent) changeOn(ctx context.Context, vmid uint32, machine apply.Machine
 		return nil
 	}
 	if c.Do == hotplug.CloudInit {
-		if err := a.cloud(vmid).note(ctx, action.Desired.Config); err != nil {
-			return err
-		}
+		a.noteCloudDrive(ctx, action.Desired)
 	}
 	return a.records().Update(vmid, func(r *record.Record) {
 		r.SetBlock(c.Key, blockAfter(action, r.Blocked[c.Key]))

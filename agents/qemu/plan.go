@@ -20,6 +20,9 @@ const (
 
 	KeepForBackup power.Verb = "keep QEMU for the backup" // takes the place of the clean-up
 	BootAgain     power.Verb = "start in the backup's QEMU"
+
+	DropMemory      power.Verb = "discard the outdated saved memory"
+	MoveCloudRecord power.Verb = "remove [special:cloudinit]"
 )
 
 // An Action is one step of one VM.
@@ -57,6 +60,9 @@ func plan(d Desired, s State) (actions []Action, run power.Decision) {
 	for _, step := range run.Steps {
 		actions = append(actions, Action{Transition: step, Desired: d})
 	}
+	if len(actions) == 0 {
+		actions = planLeftovers(d, run)
+	}
 	if !run.Steady {
 		return actions, run
 	}
@@ -82,6 +88,20 @@ func plan(d Desired, s State) (actions []Action, run power.Decision) {
 		}
 	}
 	return actions, run
+}
+
+// planLeftovers removes from the file of an unlocked VM what describes it no more.
+func planLeftovers(d Desired, run power.Decision) (actions []Action) {
+	if d.file == nil || d.file.Main.Has("lock") || d.Standing.Why != "" {
+		return nil
+	}
+	if run.Steady && d.file.Main.Has("vmstate") {
+		actions = append(actions, Action{Transition: power.Transition{Verb: DropMemory}, Desired: d})
+	}
+	if d.hasCloudRecord() {
+		actions = append(actions, Action{Transition: power.Transition{Verb: MoveCloudRecord}, Desired: d})
+	}
+	return actions
 }
 
 // goal translates a VM's configuration for the run-state machine.

@@ -9,9 +9,11 @@ import (
 	"strings"
 	"time"
 
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/live/state"
 	"etcpve/agents/qemu/machine/cmdline"
+	"etcpve/agents/qemu/machine/rules"
 	"etcpve/cfs/format/guest"
 )
 
@@ -114,7 +116,8 @@ func (a *Agent) resumed(ctx context.Context, d Desired) error {
 	}
 	err = a.files().Edit(ctx, d.VMID, func(now *guest.Config) error {
 		if now.Main.Get("vmstate") == from.Volume {
-			now.Main.Delete("lock", "vmstate", "runningmachine", "runningcpu", cmdline.RunningMTU)
+			now.Main.Delete("lock")
+			now.Main.Delete(rules.MemoryKeys...)
 		}
 		return nil
 	})
@@ -124,7 +127,30 @@ func (a *Agent) resumed(ctx context.Context, d Desired) error {
 	return a.spend(ctx, d.VMID)
 }
 
-// spend removes the volume of a state that was resumed.
+// dropMemory discards the saved memory of a VM that runs without it, because it no longer fits the disks.
+// The volume stays if it is another guest's, or if the file still names it, as in a snapshot.
+func (a *Agent) dropMemory(ctx context.Context, vmid uint32, action Action) error {
+	volume, isNamed := action.Desired.file.Main.Get("vmstate"), true
+	err := a.files().Edit(ctx, vmid, func(now *guest.Config) error {
+		if now.Main.Get("vmstate") == volume && !now.Main.Has("lock") {
+			now.Main.Delete(rules.MemoryKeys...)
+		}
+		_, isNamed = inventory.Summarize(now).Volumes[volume]
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if isNamed || inventory.NamedAfter(volume) != vmid {
+		return nil
+	}
+	if err := a.records().Update(vmid, func(r *record.Record) { r.Spent = volume }); err != nil {
+		return err
+	}
+	return a.spend(ctx, vmid)
+}
+
+// spend removes the volume of a state that was resumed or discarded.
 func (a *Agent) spend(ctx context.Context, vmid uint32) error {
 	r, ok, err := a.records().Load(vmid)
 	if err != nil || !ok || r.Spent == "" {

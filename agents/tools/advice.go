@@ -36,7 +36,7 @@ func GuestAdvice(tree pvefs.Tree, kind layout.Kind) func(*cli.Call, string) stri
 			return ""
 		}
 		if lockedGuest.MatchString(failure) {
-			return whoHasLock(tree, g)
+			return howToUnlock(tree, g)
 		}
 		return howToRevert(g, c, failure)
 	}
@@ -58,15 +58,24 @@ func whereGuestIs(tree pvefs.Tree, kind layout.Kind, vmid uint32) string {
 	return ""
 }
 
-func whoHasLock(tree pvefs.Tree, g layout.Guest) string {
-	holder, isHeld, err := owned.Tree{View: view.Of(tree)}.LockOwner(g.Node, g.VMID)
+// howToUnlock says what ends the lock of a guest, which depends on the kind of lock and on whether a task holds it.
+func howToUnlock(tree pvefs.Tree, g layout.Guest) string {
+	v := view.Of(tree)
+	c, _, err := v.Guest(g)
+	if err != nil {
+		return ""
+	}
+	if why := guestkit.WhyLockLasts(v, c); why != "" {
+		return why
+	}
+	holder, isHeld, err := owned.Tree{View: v}.LockOwner(g.Node, g.VMID)
 	switch {
 	case err != nil:
 		return ""
 	case isHeld:
 		return fmt.Sprintf("wait for the task %s, or stop it with 'pvesh delete /nodes/%s/tasks/%[1]s'", holder, holder.Node)
 	}
-	return fmt.Sprintf("no task holds the lock: remove it with '%s unlock %d'", guestkit.Tool(g.Kind), g.VMID)
+	return fmt.Sprintf("no task holds the lock: remove it with '%s unlock %d'%s", guestkit.Tool(g.Kind), g.VMID, guestkit.UnlockCaveat(c))
 }
 
 // howToRevert is for the settings of a command that are saved, but that the running guest could not take.

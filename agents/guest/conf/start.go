@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/view"
@@ -59,6 +60,11 @@ func (f Files) WhyNotAdmitted(vmid uint32) string {
 		return ""
 	}
 	return f.Admission.WhyNotAdmitted(f.Guest(vmid))
+}
+
+// RefuseStandby fails for the standby of a guest in another cluster, which is neither started nor unlocked.
+func (f Files) RefuseStandby(vmid uint32) error {
+	return guestkit.CheckStandby(view.Of(f.Tree), f.Kind, vmid)
 }
 
 // RefuseLeaving fails for a guest that its agent would not start, because the node shuts down.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/view"
@@ -12,6 +13,7 @@ import (
 )
 
 // Unlock is "qm unlock": it removes the "lock" line of a guest, and frees the guest from tasks whose repair has failed.
+// It refuses to remove the lock of a standby or of a hibernated VM.
 func (f Files) Unlock(ctx context.Context, vmid uint32) error {
 	nodes, err := view.Of(f.Tree).List("nodes")
 	for _, node := range slices.DeleteFunc(nodes, func(name string) bool { return !layout.IsNodeName(name) }) {
@@ -20,7 +22,13 @@ func (f Files) Unlock(ctx context.Context, vmid uint32) error {
 	if err != nil {
 		return f.about(vmid, err)
 	}
+	if err := f.RefuseStandby(vmid); err != nil {
+		return err
+	}
 	return f.Edit(ctx, vmid, func(c *guest.Config) error {
+		if guestkit.IsHibernated(c) {
+			return errors.New(guestkit.WhyLockLasts(view.Of(f.Tree), c))
+		}
 		c.Main.Delete("lock")
 		return nil
 	})

@@ -98,6 +98,11 @@ func (a *Asked) Change(context.Context) (ch change, err error) {
 	if len(wanted)+len(others) == 0 && !a.HadMasks {
 		return ch, errors.New("no options specified")
 	}
+	if slices.Contains(ch.Delete, "lock") { // the web interface unlocks in this way
+		if err := a.Files().RefuseStandby(a.Guest.VMID); err != nil {
+			return ch, err
+		}
+	}
 	ch.TakeBack(a.Domain.on(a.Node).Waiting(a.Guest))
 	ch.allowed = func(now *guest.Config) error {
 		if digest := a.Values["digest"]; digest != "" && digest != now.Digest {

@@ -75,10 +75,12 @@ func checkSizes(c *guest.Config, files Files, f *Findings) {
 // checkLock reports a lock that no task holds, as one that came back with an older copy of the file.
 func (c *Checker) checkLock(config *guest.Config, f *Findings) {
 	f.again = true
-	lock := config.Main.Get("lock")
-	if !(owned.Tree{View: view.Of(c.Catalog.Tree)}).MayBeInUse(c.Catalog.Node, config.VMID) {
-		f.missing("lock", fmt.Errorf("no task holds the lock '%s'; remove the line, or run '%s unlock %d'", lock, guestkit.Tool(config.Kind), config.VMID))
+	v := view.Of(c.Catalog.Tree)
+	if guestkit.WhyLockLasts(v, config) != "" || (owned.Tree{View: v}).MayBeInUse(c.Catalog.Node, config.VMID) {
+		return
 	}
+	f.missing("lock", fmt.Errorf("no task holds the lock '%s'; remove the line, or run '%s unlock %d'%s",
+		config.Main.Get("lock"), guestkit.Tool(config.Kind), config.VMID, guestkit.UnlockCaveat(config)))
 }
 
 // checkSections warns of what an editor may have done to the sections of snapshots.

@@ -121,14 +121,17 @@ func (c *check) checkGuest(ctx context.Context, g layout.Guest) {
 	}
 }
 
-// lastingLocks stay after their task has ended.
-var lastingLocks = []string{guestkit.LockSuspended, guestkit.LockMounted}
-
 // checkLock reports what a task has left in the configuration of a guest that no task works on.
 func (c *check) checkLock(g layout.Guest, config *guest.Config) {
-	if lock := config.Main.Get("lock"); lock != "" && !slices.Contains(lastingLocks, lock) {
+	lock := config.Main.Get("lock")
+	lasts := lock == guestkit.LockSuspended || guestkit.WhyLockLasts(c.view, config) != ""
+	if lock != "" && !lasts {
 		c.add(Finding{Kind: StaleLock, VMID: g.VMID, Node: g.Node, Text: fmt.Sprintf("%s is locked (%s), but no task works on it", nameOf(g), lock),
-			Advice: "unless the lock was set by hand: " + command(g, "unlock")})
+			Advice: "unless the lock was set by hand: " + command(g, "unlock") + guestkit.UnlockCaveat(config)})
+	}
+	if err := guestkit.CheckSavedMemory(config); err != nil {
+		c.add(Finding{Kind: StaleMemory, VMID: g.VMID, Node: g.Node, Volume: config.Main.Get("vmstate"),
+			Text: nameOf(g) + " cannot start, because its saved memory may be outdated", Advice: err.Error()})
 	}
 	for name, snapshot := range config.Snapshots {
 		if state := snapshot.Get("snapstate"); state != "" {

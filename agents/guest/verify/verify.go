@@ -31,6 +31,7 @@ const (
 	OrphanSnapshot     Kind = "orphan-snapshot"
 	IncompleteSnapshot Kind = "incomplete-snapshot"
 	StaleLock          Kind = "stale-lock"
+	StaleMemory        Kind = "stale-memory"
 	StaleRecord        Kind = "stale-record"
 	NotChecked         Kind = "not-checked"
 )

@@ -68,6 +68,8 @@ func TestFindings(t *testing.T) {
 		{"lock of a backup job", "sed -i '1i lock: backup' $conf; task vzdump '' 'guest: qemu 100'", nil, "not-checked 100"},
 		{"lock beside the backup of another guest", "sed -i '1i lock: backup' $conf; task vzdump '' 'guest: qemu 101'", nil, "not-checked 101, stale-lock 100"},
 		{"hibernated", "sed -i '1i lock: suspended' $conf", nil, ""},
+		{"standby", `sed -i '1i lock: migrate' $conf; mkdir -p priv/replication; echo '{"version":1,"node":"@remote"}' > priv/replication/100`, nil, ""},
+		{"saved memory without a lock", `cp $disk $(dirname $disk)/vm-100-state-a.raw; sed -i '1i vmstate: local:100/vm-100-state-a.raw' $conf`, nil, "stale-memory 100"},
 		{"held but stopped", "hold 100 n1", nil, "stale-record 100"},
 		{"running but not held", "", []uint32{100}, "stale-record 100"},
 		{"record without a guest", `echo '{"volumes":{"local:101/vm-101-disk-0.raw":{}}}' > priv/inventory/101`, nil, "stale-record 101"},

@@ -23,6 +23,9 @@ type power struct {
 
 func (j power) start(ctx context.Context) error {
 	j.AwaitArrival(ctx)
+	if err := j.RefuseStandby(j.VMID); err != nil {
+		return err
+	}
 	c, err := j.Load(ctx, j.VMID)
 	if err == nil && !j.Bool("skiplock") && c.Main.Get("lock") != guestkit.LockMounted { // whose files are only looked at
 		err = guestkit.CheckLock(c)

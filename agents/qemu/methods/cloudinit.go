@@ -5,12 +5,14 @@ import (
 	"log/slog"
 
 	guests "etcpve/agents/guest/methods"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/qemu"
 	"etcpve/agents/qemu/live/figures"
 	"etcpve/agents/qemu/prepare/storages"
 	"etcpve/agents/qemu/verbs"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/view"
 )
 
 // cloudInit are the methods about what a guest is told at its first boot.
@@ -19,7 +21,11 @@ func (d domain) cloudInit() []method.Method {
 	return []method.Method{
 		{At: "GET" + one + "/cloudinit", Tool: "qm cloudinit pending <vmid>", Text: "Show the cloud-init settings of a VM, including pending values that are not on its cloud-init drive yet.",
 			Needs: audit, Do: d.About(func(_ context.Context, a *guests.Asked) (any, error) {
-				return a.Domain.Entries(figures.CloudInit(a.Guest)), nil
+				r, err := inventory.Read(view.Of(d.Tree), a.Guest.VMID)
+				if err != nil {
+					return nil, err
+				}
+				return a.Domain.Entries(figures.CloudInit(a.Guest, r.CloudInit)), nil
 			})},
 		{At: "PUT" + one + "/cloudinit", Tool: "qm cloudinit update <vmid>", Needs: method.On("/vms/{vmid}", "VM.Config.Cloudinit"),
 			Text: "Regenerate the cloud-init drive of a VM. A running guest sees a media change. The drive is also regenerated automatically when the VM starts, and on every change if hotplug includes cloudinit.",

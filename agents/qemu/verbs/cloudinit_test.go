@@ -75,7 +75,7 @@ func TestCloudInitUpdateReachesARunningGuest(t *testing.T) {
 		n.userOf(100, user)
 	}
 	has("bob")
-	n.has(100, "[special:cloudinit]", "ciuser: bob")
+	n.has(100, "![special:cloudinit]", "ciuser: bob")
 	n.until("that nothing waits", func() bool { return n.Said(100).State == "applied" && !strings.Contains(n.said(100), "ciuser") })
 
 	// Settings that are no good leave the drive as it is.
@@ -155,7 +155,7 @@ func TestCloudInitUpdateThatIsKilled(t *testing.T) {
 		t.Errorf("medium %q, tray open: %v; want %q", file, open, path)
 	}
 	n.drive(path, "bob")
-	n.has(100, "[special:cloudinit]", "ciuser: bob", "!lock:")
+	n.has(100, "![special:cloudinit]", "ciuser: bob", "!lock:")
 	n.until("that nothing waits", func() bool { return n.Said(100).State == "applied" })
 }
 
@@ -186,4 +186,14 @@ func TestACloudInitDriveMovesWhileTheGuestRuns(t *testing.T) {
 	n.status(100, "stopped")
 	n.do(Start, 100)
 	n.volumes("local", 100, "100/vm-100-cloudinit.qcow2")
+}
+
+func TestCloudInitUpdateFillsADriveThatWasAddedToARunningVM(t *testing.T) {
+	n := newNode(t)
+	path := n.cloudDrive("qcow2")
+	n.do(Create, 100, blank("ciuser", "ann")...)
+	n.do(Start, 100)
+	n.do(Configure, 100, "ide2", "local:100/vm-100-cloudinit.qcow2,media=cdrom")
+	n.do(CloudInit, 100)
+	n.drive(path, "ann")
 }

@@ -347,3 +347,26 @@ func TestFilesAndQuestionsOfSet(t *testing.T) {
 }
 
 const locked101 = "VM is locked (backup)\nhint: no task holds the lock: remove it with 'qm unlock 101'\n255"
+
+func TestAHintFitsTheKindOfLock(t *testing.T) {
+	p := newPlace(t)
+	must(t, os.MkdirAll(p.Tree.Path("priv/replication"), 0o755))
+	must(t, os.WriteFile(p.Tree.Path("priv/replication/602"), []byte(`{"version":1,"node":"@remote"}`), 0o600))
+	for vmid, test := range map[string]struct {
+		conf, hint string
+		lasts      bool
+	}{
+		"601": {"lock: suspended\nvmstate: local:601/vm-601-state-a.raw\n", "'qm start 601' resumes it, and 'qm set 601 --delete vmstate' discards", true},
+		"602": {"lock: migrate\n", "VM 602 is a standby", true},
+		"603": {"lock: migrate\n", "'qm unlock 603'; if the guest was migrated to another cluster", false},
+		"604": {"lock: snapshot\n[one]\nsnapstate: prepare\n", "'qm delsnapshot 604 one --force'", false},
+	} {
+		must(t, os.WriteFile(p.Tree.Path("nodes/n1/qemu-server", vmid+".conf"), []byte(test.conf), 0o644))
+		if got := p.qm(t, "set "+vmid+" --onboot 1"); !strings.Contains(got, test.hint) || strings.Contains(got, "unlock") == test.lasts {
+			t.Errorf("qm set %s prints %q, want the hint %q", vmid, got, test.hint)
+		}
+		if got := p.qm(t, "unlock "+vmid); strings.Contains(got, test.hint) != test.lasts || (got == "0") == test.lasts {
+			t.Errorf("qm unlock %s prints %q, want a refusal: %t", vmid, got, test.lasts)
+		}
+	}
+}

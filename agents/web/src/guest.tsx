@@ -193,6 +193,9 @@ const editTags = async (g: Resource) => configure(g, await readConfig(g), { titl
 
 const manage = async (g: Resource) => (await import("./views/ha")).editResource(serviceID(g), !!g.hastate);
 
+/** These locks protect saved memory and mounted volumes. A start or "pct unmount" ends them. */
+const lastingLocks = ["suspended", "mounted"];
+
 /** Lifts the lock that an interrupted task has left. */
 const unlock = (g: Resource) =>
 	sure({
@@ -249,7 +252,7 @@ export function otherOffers(g: Resource, hasSnapshots = true): Offers {
 		offer("migrateAway", "VM.Migrate", migrateAway),
 		offer("tags", "VM.Config.Options", editTags),
 		offer("highAvailability", "Sys.Console", manage, !!g.template),
-		!!g.lock && isRoot() && offer("unlock", "", unlock),
+		!!g.lock && !lastingLocks.includes(g.lock) && isRoot() && offer("unlock", "", unlock),
 		offer("renumber", "VM.Allocate", renumber, isUp(g)),
 		offer("toTemplate", "VM.Allocate", makeTemplate, isUp(g) || !!g.template),
 		g.stranded ? may("VM.Allocate", g) && { name: t("remove"), act: () => discard(g) } : offer("remove", "VM.Allocate", destroy, isUp(g)),

@@ -286,7 +286,7 @@ func (r *Record) NoteRestore(archived []guest.Volume, restored *guest.Config, se
 			r.Replaced[old.Volume] = volume
 		}
 	}
-	r.System = System{Settings: settings, IsRestored: true}
+	r.System, r.CloudInit = System{Settings: settings, IsRestored: true}, nil
 }
 
 // Inherit takes over what the record of a guest's earlier VMID knew about requests and outdated copies.
@@ -319,7 +319,7 @@ func (r *Record) Inherit(earlier Record, renamed map[string]string) {
 			r.markBackedUp(volume)
 		}
 	}
-	r.GivenAway, r.Received, r.Backups = earlier.GivenAway, earlier.Received, earlier.Backups
+	r.GivenAway, r.Received, r.Backups, r.CloudInit = earlier.GivenAway, earlier.Received, earlier.Backups, earlier.CloudInit
 	r.DeletedSnapshots, r.EarlierVMGenIDs, r.System = earlier.DeletedSnapshots, earlier.EarlierVMGenIDs, earlier.System
 }
 

@@ -48,6 +48,9 @@ type Record struct {
 	Identity map[string]string `json:"identity,omitempty"`
 	// PCILayout is the virtual hardware of a VM without the setting pci-layout; see package pcilayout.
 	PCILayout string `json:"pci-layout,omitempty"`
+	// CloudInit has the settings from which a VM's cloud-init drive was made, or nil if they are unknown.
+	// Only the list of pending values depends on it.
+	CloudInit map[string]string `json:"cloud-init,omitzero"`
 	// Created is when pmxcfs created the guest's file, in seconds since 1970, or 0 if the guest may be older.
 	Created int64 `json:"created,omitempty"`
 	// Copied has the values of Identity that another guest had first.

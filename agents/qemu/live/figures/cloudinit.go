@@ -9,12 +9,12 @@ import (
 	"etcpve/cfs/format/guest"
 )
 
-// CloudInit are the settings for cloud-init as the drive has them, with what it does
-// not have yet.
-func CloudInit(v view.Guest) (all []view.Entry) {
-	held, wanted := v.Special["cloudinit"], v.Wanted()
-	if held == nil {
-		held = guest.NewSection()
+// CloudInit returns the settings for cloud-init as the drive has them, with what it does
+// not have yet. noted is the inventory's record of the drive.
+func CloudInit(v view.Guest, noted map[string]string) (all []view.Entry) {
+	held, wanted := guest.NewSection(), v.Wanted()
+	for key, value := range cloudinit.OnDrive(v.Config, noted) {
+		held.Set(key, value)
 	}
 	keys := map[string]bool{}
 	for _, key := range append(held.Keys(), wanted.Keys()...) {

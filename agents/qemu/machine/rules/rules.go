@@ -50,18 +50,25 @@ func AsCDROM(value string) string {
 	return value + ",media=cdrom"
 }
 
+// MemoryKeys are the settings that describe the saved memory of a VM.
+var MemoryKeys = []string{"vmstate", "runningmachine", "runningcpu", "running-nets-host-mtu"}
+
 // Awakes reports whether a VM that is suspended to a volume is so no more, because
 // the state is given up; what belongs to that goes with it.
 func Awakes(ch *edit.Change, c *guest.Config) bool {
-	if !slices.Contains(ch.Delete, "vmstate") || c.Main.Get("lock") != "suspended" {
+	if !slices.Contains(ch.Delete, "vmstate") {
 		return false
 	}
-	for _, key := range []string{"lock", "runningmachine", "runningcpu", "running-nets-host-mtu"} {
-		if c.Main.Has(key) {
+	isHibernated := c.Main.Get("lock") == "suspended"
+	if isHibernated {
+		ch.Delete = append(ch.Delete, "lock")
+	}
+	for _, key := range MemoryKeys {
+		if c.Main.Has(key) && !slices.Contains(ch.Delete, key) {
 			ch.Delete = append(ch.Delete, key)
 		}
 	}
-	return true
+	return isHibernated
 }
 
 func complete(set *guest.Section) {

@@ -56,8 +56,7 @@ func Is(key string) bool {
 	return ip || slices.Contains(keys, key)
 }
 
-// Values are the settings that the data is made of, as they are kept with the
-// configuration while the drive holds them.
+// Values returns the settings that the data is made of.
 func Values(c config.Config) map[string]string {
 	out := map[string]string{}
 	for key, value := range c {

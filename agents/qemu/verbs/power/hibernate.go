@@ -9,6 +9,7 @@ import (
 	"etcpve/agents/guest/job"
 	"etcpve/agents/qemu/live/snapshot"
 	"etcpve/agents/qemu/live/state"
+	"etcpve/agents/qemu/machine/rules"
 	"etcpve/cfs/format/guest"
 )
 
@@ -29,6 +30,9 @@ func (j Work) hibernate(ctx context.Context, c *guest.Config) error {
 		// From here on the VM is suspended, whatever happens: the disks stay as the
 		// state knows them.
 		err = j.Edit(context.WithoutCancel(ctx), j.VMID, func(c *guest.Config) error {
+			if c.Main.Get("lock") != guestkit.LockSuspending || c.Main.Get("vmstate") != volume {
+				return errors.New("the VM was unlocked while its memory was being saved, so it goes on running")
+			}
 			c.Main.Set("lock", guestkit.LockSuspended)
 			return nil
 		})
@@ -104,7 +108,8 @@ func (j Work) undoHibernate(ctx context.Context) error {
 			return nil
 		}
 		volume = c.Main.Get("vmstate")
-		c.Main.Delete("lock", "vmstate", "runningmachine", "runningcpu", "running-nets-host-mtu")
+		c.Main.Delete("lock")
+		c.Main.Delete(rules.MemoryKeys...)
 		return nil
 	})
 	if err == nil && volume != "" {

@@ -8,6 +8,7 @@ import (
 	"etcpve/agents/guest/identity"
 	"etcpve/agents/guest/verbs"
 	"etcpve/agents/qemu/machine/cmdline"
+	"etcpve/agents/qemu/machine/rules"
 	"etcpve/agents/qemu/verbs/blockjob"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
@@ -16,7 +17,7 @@ import (
 
 // Renew gives the settings of a clone an identity of their own.
 func (j Work) Renew(ctx context.Context, made *guest.Section) {
-	made.Delete("vmstate", "runningmachine", "runningcpu", cmdline.RunningMTU)
+	made.Delete(rules.MemoryKeys...)
 	if id := made.Get("vmgenid"); id != "" && id != "0" {
 		made.Set("vmgenid", identity.UUID())
 	}

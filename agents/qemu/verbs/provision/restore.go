@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/kit/sparse"
 	"etcpve/agents/qemu/archive/blockwriter"
 	"etcpve/agents/qemu/archive/vma"
+	"etcpve/agents/qemu/machine/rules"
 	"etcpve/agents/qemu/node"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/space"
@@ -94,6 +95,7 @@ func (j Work) putIntoEffect(ctx context.Context, files backuptext.Files, volumes
 	text, firewall := files.Config, files.Firewall
 	c, _ := guest.Parse(layout.QEMU, j.VMID, guest.Restore(text, volumes)) // checkBackup has seen its problems
 	clear(c.Snapshots)
+	c.Main.Delete(rules.MemoryKeys...) // a backup has no saved memory
 	if c.Main.Delete("lock"); lock != "" {
 		c.Main.Set("lock", lock)
 	}
