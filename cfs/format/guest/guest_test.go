@@ -421,3 +421,12 @@ func TestVariablesAreLinesOfTheirOwn(t *testing.T) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
+
+func TestApplyingPendingChangesKeepsTheLinesThatAreNotUnderstood(t *testing.T) {
+	const content = "memory: 64\n\n[PENDING]\nmemory: 128\nseria1: socket\n"
+	c, _ := Parse(layout.QEMU, 100, content)
+	c.Main, c.Pending = c.NextStart(), NewSection()
+	if got, err := Update(content, c); got != "memory: 128\n\n[PENDING]\nseria1: socket\n" || err != nil {
+		t.Errorf("got %q, %v; want the unknown line to stay", got, err)
+	}
+}

@@ -34,6 +34,10 @@ func Update(content string, c *Config) (string, error) {
 		switch {
 		case b.name.kind == unknownSection:
 			out = append(out, b)
+		case b.name.kind == pendingSection && !slices.Contains(wanted, b.name):
+			if b.body = slices.DeleteFunc(b.body, func(line text.Line) bool { return !dropped[line.Number] }); len(b.body) > 0 {
+				out = append(out, b)
+			}
 		case !slices.Contains(wanted, b.name):
 		case last[b.name] != i:
 			out = append(out, b)

@@ -134,8 +134,11 @@ func (s *guestSave) keepLock() {
 	isResumed := strings.HasPrefix(saved, "suspend") && slices.Contains(s.record.ResumedMemory, s.saved.Main.Get("vmstate"))
 	switch {
 	case lock == saved:
+	case lock == "suspended" && s.now.Main.Has("vmstate"):
+		s.keep(Kept{Key: "lock", IsForData: true}, "a save lacked the lock '%s', which was kept because the VM is hibernated; %s resumes it, and %s discards its saved memory",
+			lock, s.command("start"), s.command("set", "--delete", "vmstate"))
 	case s.tree.LockLasts(s.node, s.now):
-		s.keep(Kept{Key: "lock", IsForData: lock == "suspended"}, "a save lacked the lock '%s', which was kept because it is in use; %s removes it", lock, s.command("unlock"))
+		s.keep(Kept{Key: "lock"}, "a save lacked the lock '%s', which was kept because it is in use; %s removes it", lock, s.command("unlock"))
 	case saved != "" && saved == s.record.LastLock, isResumed:
 		s.keep(Kept{Key: "lock"}, "a save had the lock '%s' of a task that has ended, which was left out; %s sets it", saved, s.command("set", "--lock", saved))
 	}

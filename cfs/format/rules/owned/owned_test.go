@@ -116,7 +116,7 @@ func TestKeep(t *testing.T) {
 		"a template":       {current: "scsi0: BASE\ntemplate: 1\n", saved: "scsi0: BASE\n", want: "scsi0: BASE\ntemplate: 1\n", note: "template: 0"},
 		"no template":      {current: "scsi0: BASE\ntemplate: 1\n", saved: "scsi0: BASE\ntemplate: 0\n"},
 		"a linked clone":   {current: "scsi0: BASE/101/vm-101-disk-0.qcow2\ntemplate: 1\n", saved: "scsi0: BASE/101/vm-101-disk-0.qcow2\n"},
-		"saved memory":     {current: "lock: suspended\nmemory: 32\nvmstate: OLD\n", saved: "memory: 32\n", want: "lock: suspended\nmemory: 32\nvmstate: OLD\n", note: "qm unlock 100"},
+		"saved memory":     {current: "lock: suspended\nmemory: 32\nvmstate: OLD\n", saved: "memory: 32\n", want: "lock: suspended\nmemory: 32\nvmstate: OLD\n", note: "'qm start 100' resumes it"},
 		"a removed lock":   {task: "type: vzdump\nguest: qemu 100\nstatus: OK\n", current: "lock: backup\nmemory: 32\n", saved: "memory: 32\n"},
 		"a task's lock":    {task: "type: vzdump\nguest: qemu 100\n", current: "lock: backup\nmemory: 32\n", saved: "memory: 32\n", want: "lock: backup\nmemory: 32\n", note: "qm unlock 100"},
 		"a lock and a key": {current: "lock: backup\nmemory: 32\n", saved: "memory: 64\n"},
