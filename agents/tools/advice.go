@@ -65,7 +65,11 @@ func howToUnlock(tree pvefs.Tree, g layout.Guest) string {
 	if err != nil {
 		return ""
 	}
-	if why := guestkit.WhyLockLasts(v, c); why != "" {
+	why, err := guestkit.WhyLockLasts(v, c)
+	if err != nil {
+		return ""
+	}
+	if why != "" {
 		return why
 	}
 	holder, isHeld, err := owned.Tree{View: v}.LockOwner(g.Node, g.VMID)

@@ -63,8 +63,16 @@ func (f Files) WhyNotAdmitted(vmid uint32) string {
 }
 
 // RefuseStandby fails for the standby of a guest in another cluster, which is neither started nor unlocked.
-func (f Files) RefuseStandby(vmid uint32) error {
-	return guestkit.CheckStandby(view.Of(f.Tree), f.Kind, vmid)
+func (f Files) RefuseStandby(ctx context.Context, vmid uint32) error {
+	var standby string
+	err := f.Tree.Retry(ctx, func() (err error) {
+		standby, err = guestkit.DescribeStandby(view.Of(f.Tree), f.Kind, vmid)
+		return err
+	})
+	if standby != "" {
+		return errors.New(standby)
+	}
+	return err
 }
 
 // RefuseLeaving fails for a guest that its agent would not start, because the node shuts down.

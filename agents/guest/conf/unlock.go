@@ -22,12 +22,12 @@ func (f Files) Unlock(ctx context.Context, vmid uint32) error {
 	if err != nil {
 		return f.about(vmid, err)
 	}
-	if err := f.RefuseStandby(vmid); err != nil {
+	if err := f.RefuseStandby(ctx, vmid); err != nil {
 		return err
 	}
 	return f.Edit(ctx, vmid, func(c *guest.Config) error {
 		if guestkit.IsHibernated(c) {
-			return errors.New(guestkit.WhyLockLasts(view.Of(f.Tree), c))
+			return errors.New(guestkit.DescribeHibernation(vmid))
 		}
 		c.Main.Delete("lock")
 		return nil

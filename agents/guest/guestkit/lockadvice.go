@@ -26,27 +26,33 @@ func CheckSavedMemory(c *guest.Config) error {
 		"only if it has not run, 'qm set %[1]d --lock suspended' and 'qm start %[1]d' resume it", c.VMID)
 }
 
-// CheckStandby refuses a guest that is the standby of one in another cluster.
-func CheckStandby(v *view.View, kind layout.Kind, vmid uint32) error {
-	r, _ := replica.Read(v, vmid) // the guest's agent starts no guest whose record cannot be read, and reports that
-	if !r.IsStandby() {
-		return nil
+// DescribeStandby says that a guest is the standby of one in another cluster, and what ends that. It returns "" for other guests.
+func DescribeStandby(v *view.View, kind layout.Kind, vmid uint32) (string, error) {
+	r, err := replica.Read(v, vmid)
+	if err != nil {
+		return "", err
 	}
-	return fmt.Errorf("%s %d is a standby copy of a guest in another cluster: 'pvesr failover %[2]d' makes it the live guest", Noun(kind), vmid)
+	if !r.IsStandby() {
+		return "", nil
+	}
+	return fmt.Sprintf("%s %d is a standby copy of a guest in another cluster: 'pvesr failover %[2]d' makes it the live guest", Noun(kind), vmid), nil
+}
+
+// DescribeHibernation says that a VM is hibernated, and names both ways to end that.
+func DescribeHibernation(vmid uint32) string {
+	return fmt.Sprintf("VM %d is hibernated: 'qm start %[1]d' resumes it, and 'qm set %[1]d --delete vmstate' discards its saved memory", vmid)
 }
 
 // WhyLockLasts explains a lock that is meant to outlast its task, and names the commands that end it.
 // It returns "" for any other lock.
-func WhyLockLasts(v *view.View, c *guest.Config) string {
-	switch standby := CheckStandby(v, c.Kind, c.VMID); {
-	case standby != nil:
-		return standby.Error()
+func WhyLockLasts(v *view.View, c *guest.Config) (string, error) {
+	switch {
 	case IsHibernated(c):
-		return fmt.Sprintf("VM %d is hibernated: 'qm start %[1]d' resumes it, and 'qm set %[1]d --delete vmstate' discards its saved memory", c.VMID)
+		return DescribeHibernation(c.VMID), nil
 	case c.Main.Get("lock") == LockMounted:
-		return fmt.Sprintf("the volumes of CT %d are mounted on its node: 'pct unmount %[1]d' unmounts them and removes the lock", c.VMID)
+		return fmt.Sprintf("the volumes of CT %d are mounted on its node: 'pct unmount %[1]d' unmounts them and removes the lock", c.VMID), nil
 	}
-	return ""
+	return DescribeStandby(v, c.Kind, c.VMID)
 }
 
 // unlockCaveats say what an operation may have left unfinished, by its lock.

@@ -85,7 +85,7 @@ type change struct {
 }
 
 // Change checks a change of settings, and makes it a task.
-func (a *Asked) Change(context.Context) (ch change, err error) {
+func (a *Asked) Change(ctx context.Context) (ch change, err error) {
 	a.Task = guestkit.TaskType(a.Domain.Kind, "config")
 	if err := a.ForRoot("skiplock"); err != nil {
 		return ch, err
@@ -99,7 +99,7 @@ func (a *Asked) Change(context.Context) (ch change, err error) {
 		return ch, errors.New("no options specified")
 	}
 	if slices.Contains(ch.Delete, "lock") { // the web interface unlocks in this way
-		if err := a.Files().RefuseStandby(a.Guest.VMID); err != nil {
+		if err := a.Files().RefuseStandby(ctx, a.Guest.VMID); err != nil {
 			return ch, err
 		}
 	}

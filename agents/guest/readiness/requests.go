@@ -76,7 +76,12 @@ func checkSizes(c *guest.Config, files Files, f *Findings) {
 func (c *Checker) checkLock(config *guest.Config, f *Findings) {
 	f.again = true
 	v := view.Of(c.Catalog.Tree)
-	if guestkit.WhyLockLasts(v, config) != "" || (owned.Tree{View: v}).MayBeInUse(c.Catalog.Node, config.VMID) {
+	why, err := guestkit.WhyLockLasts(v, config)
+	if err != nil {
+		f.warn("lock: %v", err)
+		return
+	}
+	if why != "" || (owned.Tree{View: v}).MayBeInUse(c.Catalog.Node, config.VMID) {
 		return
 	}
 	f.missing("lock", fmt.Errorf("no task holds the lock '%s'; remove the line, or run '%s unlock %d'%s",

@@ -123,11 +123,14 @@ func (c *check) checkGuest(ctx context.Context, g layout.Guest) {
 
 // checkLock reports what a task has left in the configuration of a guest that no task works on.
 func (c *check) checkLock(g layout.Guest, config *guest.Config) {
-	lock := config.Main.Get("lock")
-	lasts := lock == guestkit.LockSuspended || guestkit.WhyLockLasts(c.view, config) != ""
-	if lock != "" && !lasts {
-		c.add(Finding{Kind: StaleLock, VMID: g.VMID, Node: g.Node, Text: fmt.Sprintf("%s is locked (%s), but no task works on it", nameOf(g), lock),
-			Advice: "unless the lock was set by hand: " + command(g, "unlock") + guestkit.UnlockCaveat(config)})
+	if lock := config.Main.Get("lock"); lock != "" && lock != guestkit.LockSuspended {
+		switch why, err := guestkit.WhyLockLasts(c.view, config); {
+		case err != nil:
+			c.addError(g.VMID, nameOf(g), err)
+		case why == "":
+			c.add(Finding{Kind: StaleLock, VMID: g.VMID, Node: g.Node, Text: fmt.Sprintf("%s is locked (%s), but no task works on it", nameOf(g), lock),
+				Advice: "unless the lock was set by hand: " + command(g, "unlock") + guestkit.UnlockCaveat(config)})
+		}
 	}
 	if err := guestkit.CheckSavedMemory(config); err != nil {
 		c.add(Finding{Kind: StaleMemory, VMID: g.VMID, Node: g.Node, Volume: config.Main.Get("vmstate"),

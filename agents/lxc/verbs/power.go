@@ -23,7 +23,7 @@ type power struct {
 
 func (j power) start(ctx context.Context) error {
 	j.AwaitArrival(ctx)
-	if err := j.RefuseStandby(j.VMID); err != nil {
+	if err := j.RefuseStandby(ctx, j.VMID); err != nil {
 		return err
 	}
 	c, err := j.Load(ctx, j.VMID)

@@ -83,7 +83,7 @@ func (j Work) refuseStart(ctx context.Context, c *guest.Config) error {
 			return err
 		}
 	}
-	if err := cmp.Or(j.RefuseStandby(j.VMID), j.RefuseLeaving(j.VMID), c.StartError(), guestkit.CheckSavedMemory(c)); err != nil {
+	if err := cmp.Or(j.RefuseStandby(ctx, j.VMID), j.RefuseLeaving(j.VMID), c.StartError(), guestkit.CheckSavedMemory(c)); err != nil {
 		return err
 	}
 	switch lock, holds := c.Main.Get("lock"), j.VM.Holds(); {
