@@ -10,6 +10,7 @@ import (
 
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/host"
+	"etcpve/cfs/layout"
 )
 
 // TestAProgramComesBackByItsPolicy has containers of a single program, which fails, ends
@@ -24,7 +25,7 @@ func TestAProgramComesBackByItsPolicy(t *testing.T) {
 	n.await("reason: its init process exited with status 3")
 	n.must(os.WriteFile(filepath.Join(root, "etc/seen"), nil, 0o644))
 	n.until("it is off for good", func() bool {
-		text, err := os.ReadFile(n.tree.Path(power.Path(n.vmid)))
+		text, err := os.ReadFile(n.tree.Path(layout.PowerPath(n.vmid)))
 		return err == nil && string(text) == "stopped\n"
 	})
 	n.await("guest: stopped")

@@ -19,6 +19,7 @@ import (
 	"etcpve/agents/lxc/cgroup"
 	"etcpve/agents/lxc/record"
 	"etcpve/agents/storage"
+	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/pvefs"
 	"etcpve/fixtures/await"
 	"etcpve/fixtures/mounted"
@@ -307,7 +308,7 @@ func TestEndsOfAContainer(t *testing.T) {
 
 	n.halt("poweroff")
 	n.await("guest: stopped")
-	if text, err := os.ReadFile(n.tree.Path(power.Path(n.vmid))); err != nil || string(text) != "stopped\n" {
+	if text, err := os.ReadFile(n.tree.Path(layout.PowerPath(n.vmid))); err != nil || string(text) != "stopped\n" {
 		t.Errorf("power: %q, %v", text, err)
 	}
 }

@@ -68,7 +68,7 @@ func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
 	order.Debug = order.Debug || debug
 	// Written first, so that whatever ends this agent now, the next one finds its container.
 	rec := record.Record{Config: d.Config, Warnings: out.Warnings}
-	if !before.Again.IsZero() && before.Mark == d.Mark {
+	if !before.Again.IsZero() && power.MarkHolds(before.Mark, d.Mark) {
 		rec.Returns = before.Returns
 	}
 	if err := errors.Join(a.write(vmid, order, out), a.records().Save(vmid, rec)); err != nil {

@@ -432,8 +432,6 @@ func TestCrashIsSeenAndNotRestarted(t *testing.T) {
 	if reason := n.status("reason"); !strings.Contains(reason, fmt.Sprint(r.Process.PID)) {
 		t.Errorf("reason %q", reason)
 	}
-	// The agent recognizes the same request by its time, which the mount keeps in whole seconds.
-	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
 	n.power(power.Running)
 	n.awaitStatus("guest", "running")
 }

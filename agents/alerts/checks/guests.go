@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"etcpve/agents/alerts/problem"
+	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/qemu/live/record"
@@ -47,26 +48,17 @@ func (c *guestCheck) look(_ context.Context, s *Snapshot) (all []problem.Finding
 		}
 		r, isKnown := c.last[vmid]
 		hasProblem := slices.ContainsFunc(r.findings, func(f problem.Finding) bool { return f.Condition != problem.FileWarning })
-		power := c.powerStamp(vmid) // a guest may crash before a sample has shown it running
-		if !isKnown || hasProblem || power != r.power || s.Samples.Guests[vmid].Up() {
+		written := power.LastWrite(c.Tree, vmid) // a guest may crash before a sample has shown it running
+		if !isKnown || hasProblem || written != r.power || s.Samples.Guests[vmid].Up() {
 			r.roundsLeft = roundsAfterStop
 		}
 		if r.roundsLeft > 0 || vmid%turns == c.round%turns {
-			r = guestResult{guestFindings(s, g, reconcile.Read(c.Tree, g.Path())), max(r.roundsLeft-1, 0), power}
+			r = guestResult{guestFindings(s, g, reconcile.Read(c.Tree, g.Path())), max(r.roundsLeft-1, 0), written}
 		}
 		results[vmid], all = r, append(all, r.findings...)
 	}
 	c.last = results
 	return all, nil
-}
-
-// powerStamp returns a text that changes with the power file of a guest. The kernel answers that without pmxcfs.
-func (c *guestCheck) powerStamp(vmid uint32) string {
-	info, err := c.Tree.Stat(layout.PowerPath(vmid))
-	if err != nil {
-		return ""
-	}
-	return fmt.Sprint(info.ModTime().UnixNano(), " ", info.Size())
 }
 
 // describeGuest returns a name such as "VM 100 (web) on node n1".

@@ -271,7 +271,7 @@ func (o Options) chosen(a action, params map[string]string) ([]power.Step, error
 
 // runs reports whether a guest is meant to run.
 func (o Options) runs(g layout.Guest) bool {
-	text, err := o.Tree.ReadFile(power.Path(g.VMID))
+	text, err := o.Tree.ReadFile(layout.PowerPath(g.VMID))
 	return err == nil && power.State(trim(text)) != power.Stopped
 }
 

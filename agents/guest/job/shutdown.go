@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"etcpve/agents/guest/power"
+	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/view"
 )
 
@@ -33,11 +34,10 @@ const leastTimeout = time.Second
 func (j Job) ShutDown(ctx context.Context, guest Stopper, timeout time.Duration, force bool) error {
 	timeout = max(timeout, leastTimeout)
 	var s *power.Shutdown
-	since, err := power.Begin(ctx, j.Tree, j.VMID, func() error {
-		return j.Tree.Retry(ctx, func() (err error) {
-			s, err = guest.Shutdowns().Begin(j.VMID, timeout, force)
-			return err
-		})
+	since := reconcile.Now()
+	err := j.Tree.Retry(ctx, func() (err error) {
+		s, err = guest.Shutdowns().Begin(j.VMID, timeout, force)
+		return err
 	})
 	if err != nil {
 		return err

@@ -17,6 +17,7 @@ import (
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/datacenter"
@@ -230,7 +231,7 @@ func (b *Boot) writePowers(ctx context.Context) error {
 
 // keepOff stops a power file from before the boot from starting its guest.
 func (b *Boot) keepOff(vmid uint32) error {
-	path := Path(vmid)
+	path := layout.PowerPath(vmid)
 	content, err := b.Tree.ReadFile(path)
 	if err != nil || !b.stale(path) || format.PowerState(string(content)) == string(Stopped) {
 		return nil
@@ -240,9 +241,9 @@ func (b *Boot) keepOff(vmid uint32) error {
 
 // start writes a guest's power file, unless somebody has done so since the boot, and waits for its delay.
 func (b *Boot) start(ctx context.Context, s Step, restores bool) (pendingStart, error) {
-	vmid, path := s.Config.VMID, Path(s.Config.VMID)
+	vmid, path := s.Config.VMID, layout.PowerPath(s.Config.VMID)
 	b.awaitStorage(ctx, vmid)
-	start := pendingStart{s, time.Now().Truncate(time.Millisecond)}
+	start := pendingStart{s, reconcile.Now()}
 	content, err := b.Tree.ReadFile(path)
 	if isNewer := err == nil && !b.stale(path); isNewer || ctx.Err() != nil {
 		return start, ctx.Err()
@@ -357,7 +358,7 @@ func (b *Boot) Asks(vmid uint32) (State, error) {
 	if b.Leaves(vmid) {
 		return Stopped, nil
 	}
-	path := Path(vmid)
+	path := layout.PowerPath(vmid)
 	content, err := b.Tree.ReadFile(path)
 	if missing(err) {
 		return Unsaid, nil

@@ -128,7 +128,7 @@ func TestEachOrderWaitsForTheOneBefore(t *testing.T) {
 			if setting == "" {
 				must(t, writeTree(b, "datacenter.cfg", "restore-power: 1\n"))
 				for vmid := range takes {
-					must(t, errors.Join(Write(b.Tree, vmid, Running), os.Chtimes(b.Tree.Path(Path(vmid)), time.Time{}, b.Began.Add(-time.Hour))))
+					must(t, errors.Join(Write(b.Tree, vmid, Running), os.Chtimes(b.Tree.Path(layout.PowerPath(vmid)), time.Time{}, b.Began.Add(-time.Hour))))
 				}
 			}
 			written := fakeAgent(t, b, takes, 101)
@@ -156,7 +156,7 @@ func TestANodeThatIsAContainerBootsAfterItsKernel(t *testing.T) {
 	if os.Getpid() == 1 {
 		must(t, syscall.Mount("proc", "/proc", "proc", 0, ""))
 		b := newBoot(t, map[string]string{"100": ""})
-		must(t, errors.Join(Write(b.Tree, 100, Running), os.Chtimes(b.Tree.Path(Path(100)), time.Time{}, kernelStart().Add(time.Second))))
+		must(t, errors.Join(Write(b.Tree, 100, Running), os.Chtimes(b.Tree.Path(layout.PowerPath(100)), time.Time{}, kernelStart().Add(time.Second))))
 		b.Run(t.Context(), func(uint32) error { return nil })
 		if got, err := b.Asks(100); got != Stopped {
 			t.Errorf("a guest without onboot that ran before the boot is to be %q (%v), want stopped", got, err)
@@ -170,27 +170,5 @@ func TestANodeThatIsAContainerBootsAfterItsKernel(t *testing.T) {
 	node.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID, Unshareflags: syscall.CLONE_NEWNS}
 	if out, err := node.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
-	}
-}
-
-func TestABootWithTheClockBehindStartsOnlyOnbootGuests(t *testing.T) {
-	b := newBoot(t, map[string]string{"100": "", "101": "onboot: 1\n", "102": ""})
-	ahead := time.Now().Add(time.Hour)
-	for vmid, state := range map[uint32]State{100: Running, 101: Stopped, 102: Stopped} {
-		must(t, errors.Join(Write(b.Tree, vmid, state), os.Chtimes(b.Tree.Path(Path(vmid)), time.Time{}, ahead)))
-	}
-	if got, err := b.Asks(100); got != Unsaid {
-		t.Errorf("before the order is through, guest 100 is to be %q (%v), want nothing", got, err)
-	}
-	b.Run(t.Context(), func(uint32) error { return nil })
-	for vmid, want := range map[uint32]State{100: Stopped, 101: Running} {
-		if got, err := b.Asks(vmid); got != want {
-			t.Errorf("guest %d is to be %q (%v), want %s", vmid, got, err, want)
-		}
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	if _, err := Begin(ctx, b.Tree, 102, func() error { return nil }); err != nil {
-		t.Errorf("a start waits for the time of the old power file: %v", err)
 	}
 }

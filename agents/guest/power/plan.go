@@ -217,10 +217,10 @@ const BootsAgain = "it boots again"
 // startWaits reports whether a guest cannot be started now, and notes why.
 func (p *planner) startWaits() bool {
 	switch {
-	case p.CrashMark == p.Mark && p.Now.Before(p.RestartAt):
+	case MarkHolds(p.CrashMark, p.Mark) && p.Now.Before(p.RestartAt):
 		p.wait("the " + p.noun() + " will be restarted at " + p.RestartAt.Format(time.TimeOnly))
 		p.Again = p.RestartAt.Sub(p.Now)
-	case p.Crashed && p.RestartAt.IsZero() && PowerMark(p.CrashMark) == PowerMark(p.Mark):
+	case p.Crashed && p.RestartAt.IsZero() && MarkHolds(PowerMark(p.CrashMark), PowerMark(p.Mark)):
 		p.wait("the " + p.noun() + " crashed; start it, or save its power file again")
 	case p.StartLock != "":
 		p.wait(guestkit.Noun(p.Kind) + " is locked (" + p.StartLock + ")")
@@ -314,7 +314,7 @@ func (p *planner) planRun() {
 		p.do(DoResume, "")
 	case run && p.Phase == PhaseIOError && p.ErrorMark == "":
 		p.do(DoRecordIOError, "")
-	case run && p.Phase == PhaseIOError && p.ErrorMark != p.Mark:
+	case run && p.Phase == PhaseIOError && !MarkHolds(p.ErrorMark, p.Mark):
 		p.do(DoRetryIO, "")
 	case p.Phase == PhaseIncoming:
 		p.do(DoKill, "its saved state could not be loaded")

@@ -11,6 +11,7 @@ import (
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/pvefs"
+	"etcpve/fixtures/mounted"
 )
 
 func must(t *testing.T, err error) {
@@ -75,24 +76,41 @@ func TestAGuestThatHasMigratedIsNotWrittenOff(t *testing.T) {
 	must(t, os.MkdirAll(filepath.Dir(record), 0o755))
 	must(t, os.WriteFile(record, holding.Record{Node: "n2", Kind: layout.QEMU, State: holding.Running}.Format(nil), 0o600))
 	must(t, WriteOff(b.Tree, "n1", 100, mark))
-	if text, err := os.ReadFile(b.Tree.Path(Path(100))); string(text) != "running\n" || err != nil {
+	if text, err := os.ReadFile(b.Tree.Path(layout.PowerPath(100))); string(text) != "running\n" || err != nil {
 		t.Errorf("got %q and %v, want the guest to keep running", text, err)
 	}
 }
 
 func TestWriteOffOnlyWhatWasSeen(t *testing.T) {
-	b := newBoot(t, map[string]string{"100": ""})
-	g := layout.Guest{VMID: 100, Node: "n1", Kind: layout.QEMU}
-	must(t, Write(b.Tree, 100, Running))
-	seen := Mark(b.Tree, g, nil)
-	later := time.Now().Add(time.Minute)
-	must(t, os.Chtimes(b.Tree.Path(Path(100)), later, later)) // it was written once more
-	for mark, want := range map[string]string{seen: "running\n", Mark(b.Tree, g, []byte("new text")): "stopped\n"} {
-		must(t, Write(b.Tree, 100, Running))
-		must(t, os.Chtimes(b.Tree.Path(Path(100)), later, later))
-		must(t, WriteOff(b.Tree, "n1", 100, mark))
-		if text, err := os.ReadFile(b.Tree.Path(Path(100))); string(text) != want || err != nil {
-			t.Errorf("%q, %v; want %q", text, err, want)
+	tree, g := pvefs.At(mounted.Node(t, "n1")), layout.Guest{VMID: 100, Node: "n1", Kind: layout.QEMU}
+	must(t, tree.Save(g.Path(), []byte("name: vm\n")))
+	for range 5 { // most pairs of writes share a second
+		must(t, Write(tree, 100, Running))
+		seen := Mark(tree, g, nil)
+		must(t, Write(tree, 100, Running))
+		must(t, WriteOff(tree, "n1", 100, seen))
+		if !IsOn(tree, 100) {
+			t.Fatal("WriteOff has undone a later write of the same word")
+		}
+	}
+	must(t, WriteOff(tree, "n1", 100, Mark(tree, g, []byte("new text"))))
+	if !IsOff(tree, 100) {
+		t.Error("WriteOff has not written 'stopped' over the write that was seen")
+	}
+}
+
+func TestMarksOfOlderRecordsStillHold(t *testing.T) {
+	const present = "ab12 1700000000000000007/1700000005000000009"
+	for stored, want := range map[string]bool{
+		present: true,
+		"ab12 1700000000000000000/1700000005000000000": true,
+		"ab12 1700000000000000000/1700000004000000000": false,
+		"ab12 1700000000000000007/1700000005000000008": false,
+		"cd34 1700000000000000000/1700000005000000000": false,
+		"": false,
+	} {
+		if got := MarkHolds(stored, present); got != want {
+			t.Errorf("MarkHolds(%q): got %t, want %t", stored, got, want)
 		}
 	}
 }

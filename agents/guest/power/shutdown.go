@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"etcpve/cfs/format"
+	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/pvefs"
 	"etcpve/cfs/layout/statefile"
 )
@@ -21,7 +22,7 @@ type Shutdown struct {
 
 	Before  State     `json:"before"` // what the power file said
 	Begun   time.Time `json:"begun"`
-	Written int64     `json:"written,omitempty"` // modification time of the power file; 0 until it is written
+	Written int64     `json:"written,omitempty"` // identifies the write of the power file; 0 until it is done
 }
 
 // takeOverDelay is how long after the deadline the agent finishes a shutdown whose task has died.
@@ -52,8 +53,9 @@ func (d Shutdowns) Current(vmid uint32) *Shutdown {
 	if statefile.Load(d.file(vmid), shutdownFormat, &s) != nil {
 		return nil
 	}
-	modified := written(d.Tree, Path(vmid))
-	if modified == s.Written || s.Written == 0 && modified < s.Begun.Add(writeWait).UnixNano() {
+	modified := written(d.Tree, layout.PowerPath(vmid))
+	isBeingWritten := s.Written == 0 && modified < s.Begun.Add(writeWait).UnixNano()
+	if isBeingWritten || isSameWrite(s.Written, modified) {
 		return &s
 	}
 	return nil
@@ -61,7 +63,7 @@ func (d Shutdowns) Current(vmid uint32) *Shutdown {
 
 // Begin writes "stopped" into a guest's power file, with a timeout.
 func (d Shutdowns) Begin(vmid uint32, timeout time.Duration, force bool) (*Shutdown, error) {
-	text, err := d.Tree.ReadFile(Path(vmid))
+	text, err := d.Tree.ReadFile(layout.PowerPath(vmid))
 	if err != nil && !missing(err) {
 		return nil, fmt.Errorf("guest %d: power: %w", vmid, err)
 	}
@@ -81,7 +83,7 @@ func (d Shutdowns) Begin(vmid uint32, timeout time.Duration, force bool) (*Shutd
 		}
 		return nil, errors.Join(err, d.remove(vmid))
 	}
-	s.Written = written(d.Tree, Path(vmid))
+	s.Written = written(d.Tree, layout.PowerPath(vmid))
 	return s, d.save(vmid, s)
 }
 
@@ -98,7 +100,7 @@ func (d Shutdowns) Cancel(vmid uint32, s *Shutdown, forget func() error) (cancel
 		return false, err
 	}
 	if s.Before == Unsaid {
-		err = d.Tree.Remove(Path(vmid))
+		err = d.Tree.Remove(layout.PowerPath(vmid))
 	} else {
 		err = Write(d.Tree, vmid, s.Before)
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/pvefs"
 )
 
@@ -21,11 +22,11 @@ func TestOnlyTheLastShutdownRestoresThePowerFile(t *testing.T) {
 		t.Helper()
 		_, err := d.Cancel(100, s, func() error { return nil })
 		must(err)
-		if got, _ := os.ReadFile(d.Tree.Path(Path(100))); string(got) != want {
+		if got, _ := os.ReadFile(d.Tree.Path(layout.PowerPath(100))); string(got) != want {
 			t.Errorf("power file %q, want %q", got, want)
 		}
 	}
-	must(os.Mkdir(d.Tree.Path(filepath.Dir(Path(100))), 0o755))
+	must(os.Mkdir(d.Tree.Path(filepath.Dir(layout.PowerPath(100))), 0o755))
 	must(Write(d.Tree, 100, Running))
 	first, err := d.Begin(100, time.Minute, false)
 	must(err)
@@ -37,7 +38,7 @@ func TestOnlyTheLastShutdownRestoresThePowerFile(t *testing.T) {
 	third, err := d.Begin(100, time.Hour, false)
 	must(err)
 	later := time.Now().Add(time.Second) // somebody writes "stopped" directly
-	must(os.Chtimes(d.Tree.Path(Path(100)), later, later))
+	must(os.Chtimes(d.Tree.Path(layout.PowerPath(100)), later, later))
 	if s := d.Current(100); s != nil {
 		t.Errorf("shutdown %+v holds after a direct write", s)
 	}

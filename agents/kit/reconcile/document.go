@@ -18,6 +18,9 @@ type Document struct {
 	lines   []Line
 }
 
+// Now returns the time as documents count it, so that none that is written later is older.
+func Now() time.Time { return time.Now().Truncate(time.Millisecond) }
+
 // Read returns what is said of the file at path; it is empty where there is nothing.
 func Read(tree pvefs.Tree, path string) Document {
 	text, err := tree.ReadFile(filepath.Join(statusDir, path))

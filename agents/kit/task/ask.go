@@ -72,9 +72,10 @@ func (a Asking) Do(ctx context.Context, r Request) error {
 	}
 	dir := Dir(a.Node)
 	var log follower
+	waiting := a.Tree.Waiting(ctx, pvefs.RestartTimeout)
 	for asked, missed := time.Now(), 0; ; {
 		looked := time.Now()
-		f, err := a.look(ctx, name, log.claimed)
+		f, err := a.look(ctx, waiting, name, log.claimed)
 		if err != nil {
 			return fmt.Errorf("task %s: %w", r.Type, err)
 		}
@@ -142,9 +143,10 @@ func (a Asking) begin(ctx context.Context, r Request, wanted func(File) (bool, e
 	}
 	dir := Dir(a.Node)
 	asked, claimed := time.Now(), ""
+	waiting := a.Tree.Waiting(ctx, pvefs.RestartTimeout)
 	for {
 		looked := time.Now()
-		f, err := a.look(ctx, name, claimed)
+		f, err := a.look(ctx, waiting, name, claimed)
 		if f.UPID.Type != "" {
 			claimed = f.Name
 		}
@@ -166,12 +168,10 @@ func (a Asking) begin(ctx context.Context, r Request, wanted func(File) (bool, e
 	}
 }
 
-// look returns the file that a request is by now. It waits for a tree that is away: the task
-// goes on meanwhile.
-func (a Asking) look(ctx context.Context, name, claimed string) (f File, err error) {
-	waiting := a
-	waiting.Tree = a.Tree.Waiting(ctx, pvefs.RestartTimeout)
-	f, err = waiting.findRequest(name, claimed)
+// look returns the file that a request is by now. It reads from a waiting tree, because the task
+// goes on while pmxcfs restarts.
+func (a Asking) look(ctx context.Context, waiting pvefs.Tree, name, claimed string) (f File, err error) {
+	f, err = Asking{Tree: waiting, Node: a.Node}.findRequest(name, claimed)
 	if a.Tree.IsUnavailable(err) {
 		return f, cmp.Or(ctx.Err(), fmt.Errorf("%w; the task is not cancelled, and may still run: see 'pvenode task list' once pmxcfs is back", errAway))
 	}

@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/upid"
+	"etcpve/cfs/layout/pvefs"
 	"etcpve/cfs/layout/statefile"
 )
 
@@ -129,7 +130,7 @@ func (a *Agent) Work(ctx context.Context, name string) error {
 	if !host.Proc.Alive(claimant(id)) {
 		return errors.New("the agent has ended before the task began")
 	}
-	f, err := Asking{Tree: a.Tree, Node: a.Node}.look(ctx, "", name)
+	f, err := Asking{Tree: a.Tree, Node: a.Node}.look(ctx, a.Tree.Waiting(ctx, pvefs.RestartTimeout), "", name)
 	if err != nil {
 		return err
 	}

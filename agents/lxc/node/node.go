@@ -88,7 +88,8 @@ func (n Node) Status(ctx context.Context, vmid uint32) (string, error) {
 func (n Node) Start(ctx context.Context, vmid uint32) error {
 	g := layout.Guest{VMID: vmid, Node: n.Node, Kind: layout.LXC}
 	wasLaunched := n.watchLaunch(vmid)
-	since, err := power.Begin(ctx, n.Tree, vmid, func() error { return n.power(ctx, vmid, power.Running) })
+	since := reconcile.Now()
+	err := n.power(ctx, vmid, power.Running)
 	if err == nil {
 		err = power.AwaitOrWithdraw(ctx, n.Tree, g, n, func() error { return n.await(ctx, vmid, since, power.StartTimeoutOf(n.Tree, g), "running") })
 	}
@@ -128,8 +129,8 @@ func (n Node) AwaitPostStop(ctx context.Context, vmid uint32) error {
 
 // Become writes the power file of a container and waits until it is as wanted.
 func (n Node) Become(ctx context.Context, vmid uint32, s power.State, limit time.Duration, wanted string) error {
-	since, err := power.Begin(ctx, n.Tree, vmid, func() error { return n.power(ctx, vmid, s) })
-	if err != nil {
+	since := reconcile.Now()
+	if err := n.power(ctx, vmid, s); err != nil {
 		return err
 	}
 	return n.await(ctx, vmid, since, limit, wanted)
@@ -199,7 +200,7 @@ func (n Node) await(ctx context.Context, vmid uint32, since time.Time, limit tim
 
 // over reports whether a container that was started has ended already, as it had little to do.
 func (n Node) over(vmid uint32) bool {
-	text, err := n.Tree.ReadFile(power.Path(vmid))
+	text, err := n.Tree.ReadFile(layout.PowerPath(vmid))
 	return n.Returns(vmid) || err == nil && format.PowerState(string(text)) == string(power.Stopped)
 }
 

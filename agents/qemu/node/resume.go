@@ -16,6 +16,7 @@ import (
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/qemu"
 	"etcpve/agents/qemu/live/hotplug"
 	"etcpve/agents/qemu/live/record"
@@ -133,7 +134,7 @@ func (p Node) Await(ctx context.Context, vmid uint32, since time.Time, limit tim
 
 // Begin writes what a VM shall do and returns when that was.
 func (p Node) Begin(ctx context.Context, vmid uint32, s power.State) (since time.Time, err error) {
-	return power.Begin(ctx, p.Tree, vmid, func() error { return p.Power(ctx, vmid, s) })
+	return reconcile.Now(), p.Power(ctx, vmid, s)
 }
 
 // Waits for the end of QEMU.

@@ -55,8 +55,6 @@ func TestAGuestGoesOnWhenItsStorageHasRoomAgain(t *testing.T) {
 	n.must(exec.Command("cmp", path, n.images+"/a/images/101/vm-101-disk-0.raw").Run())
 	n.refuse("the guest was stopped again by an I/O error: virtio0: no space left on its storage", Resume, 100)
 	grow("4m")
-	refused := time.Now().Unix()
-	n.until("the next second, as a file's time has no fractions", func() bool { return time.Now().Unix() > refused })
 	n.must(n.Tree.Save("power/100", []byte("running\n")))
 	n.until("what the guest writes with the new room", func() bool {
 		var stat unix.Stat_t

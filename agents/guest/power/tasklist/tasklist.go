@@ -37,11 +37,10 @@ type wish struct {
 	user  string // who has saved it; "" if there is nothing left to list
 }
 
-// A save identifies one write of a power file. Its time alone does not, since that counts whole seconds.
+// A save identifies one write of a power file.
 type save struct {
-	time  string
-	index uint64 // in the file's history
-	user  string // "" if it is unknown
+	mark string
+	user string // "" if it is unknown
 }
 
 // writesPower matches the types of the tasks that start or stop their guest. Consoles do not.
@@ -80,10 +79,9 @@ func (r *Recorder) lastWish(vmid uint32) wish {
 }
 
 func (r *Recorder) lastSave(vmid uint32, request power.Request) (s save) {
-	s.time = power.PowerMark(request.Mark)
+	s.mark = power.PowerMark(request.Mark)
 	if versions, _ := history.Log(r.Tree, layout.PowerPath(vmid)); len(versions) > 0 { // none while pmxcfs restarts
-		last := versions[len(versions)-1]
-		s.index, s.user = last.Index, last.User
+		s.user = versions[len(versions)-1].User
 	}
 	return s
 }
