@@ -196,6 +196,11 @@ func (a *Agent) clean(ctx context.Context, vmid uint32) error {
 	for _, key := range r.Section().Series("net") {
 		err = errors.Join(err, nic.RemoveOf(ctx, vmid, key))
 	}
+	if isThere(a.configFile(vmid)) {
+		if err := a.writeStoppedConfig(vmid); err != nil { // a full disk must not keep the container from its clean-up
+			a.Log.Warn("cannot replace liblxc's file of a stopped container", "vmid", vmid, "err", err)
+		}
+	}
 	return errors.Join(err, a.groups.Remove(vmid), a.records().Forget(vmid))
 }
 

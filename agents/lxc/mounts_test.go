@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -220,5 +221,25 @@ func TestAVolumeThatIsOnlyPartlyInEffect(t *testing.T) {
 	err := dump.Write(t.Context(), at.Job(n.vmid, map[string]string{}, new(task.Log).Beside("", func(string) {})), job.Backup{Mode: "snapshot"}, io.Discard)
 	if err == nil || !strings.Contains(err.Error(), "mp0: the running container still has") {
 		t.Errorf("backup: got %v, want a refusal", err)
+	}
+}
+
+func TestThePreStartHookCanAppendToTheFileOfLiblxc(t *testing.T) {
+	n := newNode(t)
+	n.write("storage.cfg", "dir: local\n\tpath "+n.images+"\n\tcontent rootdir,snippets\n")
+	lxcPath := filepath.Join(n.run, "lxc")
+	hook := "#!/bin/sh\n[ $2 != pre-start ] || echo 'lxc.uts.name = hooked' >>" + lxcPath + "/$1/config\n"
+	n.must(os.WriteFile(filepath.Join(n.dir("snippets"), "hook"), []byte(hook), 0o755))
+	n.conf("rootfs: " + n.busybox("box", false) + "\nhookscript: local:snippets/hook\n")
+	n.power(power.Running)
+	n.await("guest: running")
+	if got := n.in("hostname"); got != "hooked" {
+		t.Errorf("hostname: got %q, want that of the hookscript", got)
+	}
+	n.halt("poweroff")
+	n.await("guest: stopped")
+	out, err := exec.Command("lxc-start", "-P", lxcPath, "-n", fmt.Sprint(n.vmid), "-F").CombinedOutput()
+	if want := fmt.Sprintf("pct start %d --debug", n.vmid); err == nil || !strings.Contains(string(out), want) {
+		t.Errorf("lxc-start: got %v and %q, want a failure that names %q", err, out, want)
 	}
 }

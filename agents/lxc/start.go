@@ -29,7 +29,7 @@ import (
 
 // start brings a container up.
 func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
-	d, wish := action.Desired, power.WatchStart(a.Tree, vmid)
+	d, wish := action.Desired, a.Boot.WatchStart(vmid)
 	if d.Main.Bool(layout.LXC, "template") {
 		return &settings.KeyError{Key: "template", Err: errors.New("a template cannot be started")}
 	}
@@ -58,14 +58,15 @@ func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
 	if action.Reboot {
 		script = ""
 	}
-	if err := wish.During(ctx, func(ctx context.Context) error { return a.runPreStart(ctx, d, script) }); err != nil {
+	appended, err := a.runPreStart(ctx, wish, d, script)
+	if err != nil {
 		return err
 	}
 	order, out, err := a.describe(ctx, vmid, d, a.thisHost())
 	if err != nil {
 		return err
 	}
-	order.Debug = order.Debug || debug
+	order.Debug, out.Appended = order.Debug || debug, appended
 	// Written first, so that whatever ends this agent now, the next one finds its container.
 	rec := record.Record{Config: d.Config, Warnings: out.Warnings}
 	if !before.Again.IsZero() && power.MarkHolds(before.Mark, d.Mark) {
@@ -85,16 +86,35 @@ func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
 	if err := a.settle(ctx, d); err != nil {
 		return err
 	}
-	a.hooks().Tell(ctx, vmid, script, guestkit.PostStart)
-	return nil
+	return a.runPostStart(ctx, vmid, script)
+}
+
+// runPostStart runs the hookscript, whose failure becomes a warning in the container's status.
+func (a *Agent) runPostStart(ctx context.Context, vmid uint32, script string) error {
+	warning := a.Boot.RunPostStart(ctx, a.hooks(), vmid, script)
+	if warning == "" {
+		return nil
+	}
+	return a.records().Update(vmid, func(r *record.Record) { r.Warnings = append(r.Warnings, warning) })
 }
 
 // runPreStart runs the hookscript before anything of the container is checked: it may create
-// the source of a bind mount, a device or a bridge, or unlock a storage.
-func (a *Agent) runPreStart(ctx context.Context, d Desired, script string) error {
+// the source of a bind mount, a device or a bridge, or unlock a storage. It returns the lines that the script has
+// appended to liblxc's file.
+func (a *Agent) runPreStart(ctx context.Context, wish power.StartWatch, d Desired, script string) (appended string, err error) {
 	if script == "" {
-		return nil
+		return "", wish.Err()
 	}
+	if err := a.writeStoppedConfig(d.VMID); err != nil {
+		return "", err
+	}
+	if err := wish.During(ctx, func(ctx context.Context) error { return a.askPreStart(ctx, d, script) }); err != nil {
+		return "", err
+	}
+	return a.appendedConfig(d.VMID)
+}
+
+func (a *Agent) askPreStart(ctx context.Context, d Desired, script string) error {
 	for _, v := range guest.Volumes(layout.LXC, d.Main) {
 		if _, _, owned := v.Storage(); owned {
 			_ = a.Storages.ActivateVolumes(ctx, "", v.Volume) // for scripts that use it; tried again afterwards
@@ -316,7 +336,7 @@ func (a *Agent) write(vmid uint32, o hold.Order, out settings.Out) error {
 	}
 	return errors.Join(
 		statefile.Write(o.File(hold.Orders), text, 0o600),
-		statefile.Write(filepath.Join(dir, "config"), []byte(out.Text()), 0o600),
+		statefile.Write(a.configFile(vmid), []byte(out.Text()), 0o600),
 		statefile.Write(filepath.Join(dir, "rules.seccomp"), []byte(out.Seccomp), 0o600),
 	)
 }

@@ -41,6 +41,13 @@ func (a *Agent) started(ctx context.Context, vmid uint32) error {
 	if err != nil || !ok || r.Hooked {
 		return err
 	}
-	a.told(ctx, vmid, r.Config, guestkit.PostStart)
-	return a.records().Update(vmid, func(r *record.Record) { r.Hooked = true })
+	// First, so that the hooks of a stop run even if this agent dies during the script.
+	if err := a.records().Update(vmid, func(r *record.Record) { r.Hooked = true }); err != nil {
+		return err
+	}
+	warning := a.boot.RunPostStart(ctx, a.hooks(), vmid, r.Config["hookscript"])
+	if warning == "" {
+		return nil
+	}
+	return a.records().Update(vmid, func(r *record.Record) { r.Warnings = append(r.Warnings, warning) })
 }

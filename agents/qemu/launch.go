@@ -13,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/guests/replica"
@@ -33,7 +34,7 @@ import (
 // start brings a VM up: QEMU with its CPUs halted, then what can only be set
 // through QMP, and last of all the CPUs.
 func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
-	d, wish := action.Desired, power.WatchStart(a.Tree, vmid)
+	d, wish := action.Desired, a.boot.WatchStart(vmid)
 	if d.Config.Bool("template", false) {
 		return &cmdline.KeyError{Key: "template", Err: errors.New("a template cannot be started")}
 	}
@@ -94,6 +95,9 @@ func (a *Agent) finishStart(ctx context.Context, vmid uint32, action Action, d D
 	if d.Power == power.Paused || d.Config.Bool("freeze", false) {
 		if err := a.prepare(ctx, vmid, d); err != nil {
 			return err
+		}
+		if d.Config["lock"] == guestkit.LockBackup { // post-start may wait for the guest, so it runs when the backup resumes it
+			return nil
 		}
 		return a.started(ctx, vmid)
 	}

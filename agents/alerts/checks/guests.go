@@ -7,7 +7,9 @@ import (
 	"strings"
 
 	"etcpve/agents/alerts/problem"
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/power"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/qemu/live/record"
@@ -53,12 +55,30 @@ func (c *guestCheck) look(_ context.Context, s *Snapshot) (all []problem.Finding
 			r.roundsLeft = roundsAfterStop
 		}
 		if r.roundsLeft > 0 || vmid%turns == c.round%turns {
-			r = guestResult{guestFindings(s, g, reconcile.Read(c.Tree, g.Path())), max(r.roundsLeft-1, 0), written}
+			findings := append(guestFindings(s, g, reconcile.Read(c.Tree, g.Path())), c.unconfirmedMigration(s, g)...)
+			r = guestResult{findings, max(r.roundsLeft-1, 0), written}
 		}
 		results[vmid], all = r, append(all, r.findings...)
 	}
 	c.last = results
 	return all, nil
+}
+
+// unconfirmedMigration finds a guest that is kept off because another cluster may have started it.
+func (c *guestCheck) unconfirmedMigration(s *Snapshot, g layout.Guest) []problem.Finding {
+	if s.Labels[g.VMID].Lock != guestkit.LockMigrate {
+		return nil
+	}
+	p := problem.Problem{Condition: problem.FileWarning, Node: g.Node, VMID: g.VMID, Object: "remote-migration"}
+	record, err := inventory.Load(c.Tree, g.VMID)
+	if err != nil {
+		return []problem.Finding{unknown(p)}
+	}
+	if !record.MayRunElsewhere {
+		return nil
+	}
+	return []problem.Finding{found(p, fmt.Sprintf("%s is kept off, because it is not known whether the target cluster of its migration has started it: "+
+		"check there, then destroy it here or run '%s unlock %d'", s.describeGuest(g), guestkit.Tool(g.Kind), g.VMID))}
 }
 
 // describeGuest returns a name such as "VM 100 (web) on node n1".

@@ -7,26 +7,43 @@ import (
 	"strings"
 	"time"
 
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/wait"
 	"etcpve/cfs/layout"
 )
 
 // AwaitAgent polls until done reports that the agent has brought a guest into some state. It ends
-// early with a failure that the agent has reported since a time.
+// early with a failure that the agent has reported since a time. The limit counts from the end of a pre-start hookscript.
 func (f Files) AwaitAgent(ctx context.Context, vmid uint32, since time.Time, limit, poll time.Duration, done func(context.Context) bool) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	timeout := time.AfterFunc(limit, cancel)
+	defer timeout.Stop()
 	for !done(ctx) {
 		said := f.Said(vmid)
 		if said.State == reconcile.Failed && !said.Time.Before(since) {
 			return errors.New(strings.Join(said.Errors, "\n"))
+		}
+		if guestkit.PreStart.IsAwaited(said) && !f.CountsHookTime {
+			timeout.Reset(limit)
 		}
 		if wait.Sleep(ctx, poll) != nil {
 			return f.timeoutError(said, limit)
 		}
 	}
 	return nil
+}
+
+// hookNote returns the end of the error for a lock that the agent has because it runs a hookscript, or "".
+func (f Files) hookNote(vmid uint32) string {
+	said := f.Said(vmid)
+	for _, phase := range []guestkit.Phase{guestkit.PreStart, guestkit.PostStart, guestkit.PreStop, guestkit.PostStop} {
+		if phase.IsAwaited(said) {
+			return fmt.Sprintf(": the guest's %s hookscript is still running", phase)
+		}
+	}
+	return ""
 }
 
 func (f Files) timeoutError(said reconcile.Document, limit time.Duration) error {

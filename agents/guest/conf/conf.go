@@ -52,6 +52,9 @@ type Files struct {
 	BeforeEffect func()
 
 	LockWait time.Duration // for a lock that another has; default ten seconds
+
+	// CountsHookTime makes the limit of AwaitAgent include a pre-start hookscript, as a user's own timeout does.
+	CountsHookTime bool
 }
 
 // lockWait is how long another program's lock on a guest is waited for, unless told.
@@ -319,7 +322,7 @@ func (f Files) Lock(ctx context.Context, vmid uint32) (unlock func(), err error)
 	path := filepath.Join(f.Locks, fmt.Sprintf("lock-%d.conf", vmid))
 	unlock, err = host.Flock(ctx, path)
 	if errors.Is(err, host.ErrLocked) {
-		err = fmt.Errorf("can't lock file '%s' - got timeout", path)
+		err = fmt.Errorf("can't lock file '%s' - got timeout%s", path, f.hookNote(vmid))
 	}
 	return unlock, err
 }

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/kit/reconcile"
 )
 
 // A Phase is a moment of a guest's life at which its hookscript is run.
@@ -23,9 +25,16 @@ const (
 	PostStop  Phase = "post-stop"
 )
 
-// HookTimeout is how long a hookscript may take, during which nothing else is done
-// with its guest.
-const HookTimeout = 5 * time.Minute
+// StopHookTimeout is how long a hookscript may take in the phases of a stop. Those of a start have no limit.
+const StopHookTimeout = 5 * time.Minute
+
+// waitReason is what the status of a guest says while its hookscript runs.
+func (p Phase) waitReason() string { return "waiting for the " + string(p) + " hookscript" }
+
+// IsAwaited reports whether a guest's status says that its agent runs the hookscript in this phase.
+func (p Phase) IsAwaited(status reconcile.Document) bool {
+	return status.State != reconcile.Unknown && slices.Contains(status.Pending, reconcile.Pending{Key: "agent", Reason: p.waitReason()})
+}
 
 // Hooks runs the hookscripts of guests. All fields but Output are required.
 type Hooks struct {
@@ -48,12 +57,21 @@ func (h Hooks) Ask(ctx context.Context, vmid uint32, script string, p Phase) err
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, HookTimeout)
-	defer cancel()
+	var facts []reconcile.Line
+	switch p {
+	case PostStart:
+		facts = []reconcile.Line{{Key: "guest", Value: "running"}}
+	case PreStop, PostStop:
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, StopHookTimeout, fmt.Errorf("killed after %s", StopHookTimeout))
+		defer cancel()
+	}
+	defer reconcile.Waiting(ctx, p.waitReason(), facts...)()
 	var out lastBytes
 	_, err = h.Run(ctx, host.Command{Argv: []string{path, strconv.FormatUint(uint64(vmid), 10), string(p)}, Foreign: true, Output: &out, MergeStderr: true})
-	if err := h.Output.add(vmid, out); err != nil {
-		h.Log.Warn("the hookscript's output cannot be added to the task log", "vmid", vmid, "err", err)
+	h.print(vmid, out)
+	if err != nil && ctx.Err() != nil {
+		err = context.Cause(ctx)
 	}
 	if exit, ok := errors.AsType[*host.ExitError](err); ok && exit.Stderr == "" {
 		exit.Stderr = out.lastLine()
@@ -68,9 +86,21 @@ func (h Hooks) Ask(ctx context.Context, vmid uint32, script string, p Phase) err
 	return nil
 }
 
-// Tell runs it in a phase whose failure stops nothing.
-func (h Hooks) Tell(ctx context.Context, vmid uint32, script string, p Phase) {
-	if err := h.Ask(ctx, vmid, script, p); err != nil {
-		h.Log.Warn("hookscript failed", "vmid", vmid, "err", err)
+// Tell runs it in a phase whose failure stops nothing. It logs a failure, and returns it as a warning; "" without one.
+func (h Hooks) Tell(ctx context.Context, vmid uint32, script string, p Phase) (warning string) {
+	err := h.Ask(ctx, vmid, script, p)
+	if err == nil {
+		return ""
+	}
+	h.Log.Warn("hookscript failed", "vmid", vmid, "err", err)
+	warning = "hookscript: " + err.Error()
+	h.print(vmid, []byte("warning: "+warning))
+	return warning
+}
+
+// print passes text on to the task that waits for the guest.
+func (h Hooks) print(vmid uint32, text []byte) {
+	if err := h.Output.add(vmid, text); err != nil {
+		h.Log.Warn("the hookscript's output cannot be added to the task log", "vmid", vmid, "err", err)
 	}
 }

@@ -44,6 +44,25 @@ func (h HookOutput) Take(vmid uint32) []string {
 	return strings.Split(strings.TrimSuffix(string(text), "\n"), "\n")
 }
 
+// postStartFile exists while the agent runs a guest's post-start hookscript, and after an agent that has died meanwhile.
+func (h HookOutput) postStartFile(vmid uint32) string {
+	return filepath.Join(string(h), fmt.Sprintf("%d.post-start", vmid))
+}
+
+// BeginPostStart notes that a guest's post-start hookscript is about to run.
+func (h HookOutput) BeginPostStart(vmid uint32) error {
+	return os.WriteFile(h.postStartFile(vmid), nil, 0o600)
+}
+
+// IsPostStartWanted reports whether EndPostStart has not been called since BeginPostStart.
+func (h HookOutput) IsPostStartWanted(vmid uint32) bool {
+	_, err := os.Stat(h.postStartFile(vmid))
+	return !errors.Is(err, os.ErrNotExist)
+}
+
+// EndPostStart makes the agent kill a guest's post-start hookscript, and reports whether one was unfinished.
+func (h HookOutput) EndPostStart(vmid uint32) bool { return os.Remove(h.postStartFile(vmid)) == nil }
+
 // lastBytes keeps the end of what is written to it.
 type lastBytes []byte
 

@@ -26,43 +26,58 @@ type Stopper interface {
 // ErrTimeout is in the error of a shutdown that the guest did not obey in time.
 const ErrTimeout = Wording("got timeout")
 
+// ErrDeaf is returned by an AwaitStopped that wants the guest killed, because it cannot hear the request.
+var ErrDeaf = errors.New("the guest does not handle the shutdown signal")
+
 // leastTimeout lets the agent pass the request on to the guest, however short the timeout is.
 const leastTimeout = time.Second
 
 // ShutDown asks a guest to switch off and waits for it. With force, a guest that still runs after
 // the timeout is killed and the task gets a warning. Otherwise it runs on, with its power file as before.
 func (j Job) ShutDown(ctx context.Context, guest Stopper, timeout time.Duration, force bool) error {
-	timeout = max(timeout, leastTimeout)
+	return j.shutDown(ctx, guest, power.Terms{Timeout: timeout, Force: force})
+}
+
+func (j Job) shutDown(ctx context.Context, guest Stopper, t power.Terms) error {
+	t.Timeout = max(t.Timeout, leastTimeout)
 	var s *power.Shutdown
 	since := reconcile.Now()
-	err := j.Tree.Retry(ctx, func() (err error) {
-		s, err = guest.Shutdowns().Begin(j.VMID, timeout, force)
-		return err
-	})
+	begin := func() error {
+		return j.Tree.Retry(ctx, func() (err error) {
+			s, err = guest.Shutdowns().Begin(j.VMID, t)
+			return err
+		})
+	}
+	stop := func() error { return guest.Stop(ctx, j.VMID, j.Log.Printf) }
+	if t.Restarts {
+		begin, stop = j.asOwnWrite(begin), j.asOwnWrite(stop)
+	}
+	err := begin()
 	if err != nil {
 		return err
 	}
-	if err = guest.AwaitStopped(ctx, j.VMID, since, timeout); err == nil {
-		return nil
-	}
-	if force && ctx.Err() == nil {
-		// An agent that cannot ask the guest says so early. The guest still gets its time.
-		for time.Now().Before(s.Deadline) && ctx.Err() == nil {
-			if guest.AwaitStopped(ctx, j.VMID, s.Deadline, time.Until(s.Deadline)) == nil {
-				return nil
-			}
-		}
-		if ctx.Err() == nil {
-			j.Log.Warnf("%s did not shut down within %s - stopping it by force", j.Name(), timeout)
-			return guest.Stop(ctx, j.VMID, j.Log.Printf)
-		}
+	err = guest.AwaitStopped(ctx, j.VMID, since, t.Timeout)
+	// An agent that cannot ask the guest says so early. With force, the guest still gets its time.
+	for t.Force && err != nil && !errors.Is(err, ErrDeaf) && time.Now().Before(s.Deadline) && ctx.Err() == nil {
+		err = guest.AwaitStopped(ctx, j.VMID, s.Deadline, time.Until(s.Deadline))
 	}
 	switch {
+	case err == nil:
+		return nil
 	case ctx.Err() != nil:
 		err = ctx.Err()
+	case errors.Is(err, ErrDeaf):
+		j.Log.Warnf("the first process of %s does not handle the shutdown signal - stopping it by force", j.Name())
+		return stop()
+	case t.Force:
+		j.Log.Warnf("%s did not shut down within %s - stopping it by force", j.Name(), t.Timeout)
+		return stop()
 	case !time.Now().Before(s.Deadline):
 		j.Log.Printf("%s", err)
 		err = ErrTimeout
+	}
+	if t.Restarts { // RunAgain takes it back
+		return err
 	}
 	if e := j.cancelShutdown(context.WithoutCancel(ctx), guest, s); e != nil {
 		return errors.Join(err, fmt.Errorf("cannot put the guest's power file back after the failed shutdown: %w", e))
@@ -82,8 +97,11 @@ func (j Job) cancelShutdown(ctx context.Context, guest Stopper, s *power.Shutdow
 			return err
 		}
 		cancelled, err := guest.Shutdowns().Cancel(j.VMID, s, func() error { return guest.ForgetStopping(j.VMID) })
-		if err != nil || !cancelled {
+		if err != nil {
 			return err
+		}
+		if !cancelled || s.Restarts {
+			return nil
 		}
 		if running, err := guest.Running(ctx, j.VMID); err != nil || running {
 			return err

@@ -28,7 +28,7 @@ func (m *Move) shutdown(ctx context.Context) error {
 // awaitStart waits until a restarted guest runs on the other node, or warns why it does not. The
 // guest has moved in either case.
 func (m *Move) awaitStart(ctx context.Context) {
-	if !m.restart {
+	if !m.restart || power.IsOff(m.Tree, m.VMID) {
 		return
 	}
 	m.Log.Printf("start %s on node '%s'", m.name(), m.Target)
@@ -42,10 +42,13 @@ func (m *Move) awaitStart(ctx context.Context) {
 }
 
 // awaitRunning waits until the target reports that the guest runs, the guest migrates again or is gone,
-// or giveUp returns true for its report. After startWait it warns, with the errors of the last report.
+// or giveUp returns true for its report. After startWait, which a pre-start hookscript does not count against, it warns,
+// with the errors of the last report.
 func (m *Move) awaitRunning(ctx context.Context, giveUp func(reconcile.Document) bool) {
-	ctx, cancel := context.WithTimeout(ctx, startWait)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	timeout := time.AfterFunc(startWait, cancel)
+	defer timeout.Stop()
 	for {
 		report := m.on(m.Target).Said(m.VMID)
 		if report.Value("guest") == "running" || giveUp(report) {
@@ -53,6 +56,9 @@ func (m *Move) awaitRunning(ctx context.Context, giveUp func(reconcile.Document)
 		}
 		if node, c, err := m.where(ctx); err == nil && (node != m.Target || c.Main.Get("lock") == guestkit.LockMigrate) {
 			return // the next migration may wait for this task
+		}
+		if guestkit.PreStart.IsAwaited(report) {
+			timeout.Reset(startWait)
 		}
 		if wait.Sleep(ctx, lookPoll) != nil {
 			m.Log.Warnf("node '%s' has not reported that %s is running", m.Target, m.name())

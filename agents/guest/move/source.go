@@ -111,7 +111,7 @@ func (j transfer) send(ctx context.Context, p *Plan) error {
 		err = m.connect(work, asked, cancel)
 	}
 	if err == nil {
-		err = m.carry(work, ctx)
+		err = m.carry(work)
 	}
 	if err == nil {
 		err = m.commit(work, func() { cancel(errHungUp) })
@@ -181,9 +181,8 @@ func (m *Move) findAddress(ctx context.Context, session string) (string, error) 
 	}
 }
 
-// carry brings over whatever the configuration needs there. Only the end of the whole task cuts the
-// wait for a shutdown short: a guest that went down after the migration was undone would stay down.
-func (m *Move) carry(ctx, wholeTask context.Context) error {
+// carry brings over whatever the configuration needs there.
+func (m *Move) carry(ctx context.Context) error {
 	if err := m.checkSources(ctx); err != nil {
 		return err
 	}
@@ -199,7 +198,7 @@ func (m *Move) carry(ctx, wholeTask context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if err := cmp.Or(m.shutdown(wholeTask), ctx.Err()); err != nil {
+	if err := cmp.Or(m.shutdown(ctx), ctx.Err()); err != nil {
 		return err
 	}
 	if m.restart {
@@ -256,7 +255,10 @@ func (m *Move) commit(ctx context.Context, hangUp func()) error {
 // freshPower writes the power file of a guest that runs as it is: a node that was
 // booted after its last write would not heed it.
 func (m *Move) freshPower(ctx context.Context) error {
-	if m.live == nil && !m.restart {
+	if m.restart {
+		return m.RestorePower(ctx, formerState(m.Text(keyRan)))
+	}
+	if m.live == nil {
 		return nil
 	}
 	return m.Tree.Retry(ctx, func() error { return power.Write(m.Tree, m.VMID, formerState(m.Text(keyRan))) })

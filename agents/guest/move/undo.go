@@ -9,7 +9,6 @@ import (
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/holder"
-	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/guests/replica"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
@@ -141,7 +140,7 @@ func (j transfer) stay(ctx context.Context) error {
 		j.dropAhead(ctx, volume)
 	}
 	if Restarts(j.Job) && j.Text(keyRan) != "" {
-		if err := power.Write(j.Tree, j.VMID, formerState(j.Text(keyRan))); err != nil {
+		if err := j.RestorePower(ctx, formerState(j.Text(keyRan))); err != nil {
 			return err
 		}
 	} else if ran := j.Text(keyRan); running && ran != "" {

@@ -172,3 +172,20 @@ func TestANodeThatIsAContainerBootsAfterItsKernel(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 }
+
+func TestABootWithTheClockBehindStartsOnlyOnbootGuests(t *testing.T) {
+	b := newBoot(t, map[string]string{"100": "", "101": "onboot: 1\n", "102": ""})
+	ahead := time.Now().Add(time.Hour)
+	for vmid, state := range map[uint32]State{100: Running, 101: Stopped, 102: Stopped} {
+		must(t, errors.Join(Write(b.Tree, vmid, state), os.Chtimes(b.Tree.Path(layout.PowerPath(vmid)), time.Time{}, ahead)))
+	}
+	if got, err := b.Asks(100); got != Unsaid {
+		t.Errorf("before the order is through, guest 100 is to be %q (%v), want nothing", got, err)
+	}
+	b.Run(t.Context(), func(uint32) error { return nil })
+	for vmid, want := range map[uint32]State{100: Stopped, 101: Running} {
+		if got, err := b.Asks(vmid); got != want {
+			t.Errorf("guest %d is to be %q (%v), want %s", vmid, got, err, want)
+		}
+	}
+}

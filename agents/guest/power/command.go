@@ -1,13 +1,11 @@
 package power
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"sync"
 	"time"
 
-	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/pvefs"
@@ -65,47 +63,6 @@ func (f *FailedStarts) Run(vmid uint32, verb Verb, r Request, step func() error)
 
 // ErrWithdrawn is the error of a start during which the power file has turned to "stopped".
 var ErrWithdrawn = errors.New("the guest was stopped before it had started")
-
-// withdrawPoll is how often the power file is read while a pre-start hookscript runs.
-const withdrawPoll = 100 * time.Millisecond
-
-// A StartWatch notices that a start is no longer wanted.
-type StartWatch struct {
-	tree  pvefs.Tree
-	vmid  uint32
-	wasOn bool // a start for a backup does not come from the power file
-}
-
-// WatchStart is called at the beginning of a start.
-func WatchStart(tree pvefs.Tree, vmid uint32) StartWatch {
-	return StartWatch{tree, vmid, IsOn(tree, vmid)}
-}
-
-// Err returns ErrWithdrawn once the power file says "stopped".
-func (w StartWatch) Err() error {
-	if w.wasOn && IsOff(w.tree, w.vmid) {
-		return ErrWithdrawn
-	}
-	return nil
-}
-
-// During calls do with a context that ends when the start is withdrawn.
-func (w StartWatch) During(ctx context.Context, do func(context.Context) error) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	go func() {
-		for wait.Sleep(ctx, withdrawPoll) == nil {
-			if err := w.Err(); err != nil {
-				cancel(err)
-			}
-		}
-	}()
-	err := do(ctx)
-	if err != nil && errors.Is(context.Cause(ctx), ErrWithdrawn) {
-		return ErrWithdrawn
-	}
-	return cmp.Or(err, w.Err())
-}
 
 // IsOff reports whether a guest's power file says "stopped". One that cannot be read does not.
 func IsOff(tree pvefs.Tree, vmid uint32) bool {

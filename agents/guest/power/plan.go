@@ -165,7 +165,11 @@ func (p *planner) noun() string {
 
 // endWasAsked reports whether the guest ends on request. A request that it has ignored expires.
 func (p *planner) endWasAsked() bool {
-	return !p.FirstAsked.IsZero() && p.Now.Before(p.LastAsked.Add(p.DownTime+time.Minute))
+	expiry := p.DownTime + time.Minute
+	if !p.RestartDeadline.IsZero() && p.Now.Before(p.RestartDeadline.Add(expiry)) {
+		return true
+	}
+	return !p.FirstAsked.IsZero() && p.Now.Before(p.LastAsked.Add(expiry))
 }
 
 // planElsewhere is for a guest that another node holds. A process or a record here belongs to an

@@ -134,6 +134,9 @@ func TestPlan(t *testing.T) {
 		{"restart always", goal(Running, container("always")), Status{Phase: PhaseEnded}, "schedule a restart"},
 		{"restart on failure", goal(Running, container("on-failure")), Status{Phase: PhaseEnded, Failure: "exit 1"}, "schedule a restart: exit 1"},
 		{"no restart without failure", goal(Running, container("on-failure")), Status{Phase: PhaseEnded}, "write power: stopped: the container has shut itself down | clean up"},
+		{"obeys a task that has given up", goal(Running, func(g *Goal) { g.RestartDeadline = now }), Status{Phase: PhaseEnded}, "clean up"},
+		{"ends long after a task has given up", goal(Running, func(g *Goal) { g.RestartDeadline = now.Add(-time.Hour) }), Status{Phase: PhaseEnded},
+			"write power: stopped: the guest has shut itself down | clean up"},
 		{"restart not due", goal(Running, container("always")), Status{Phase: PhaseLeftover, CrashMark: "m", RestartAt: now.Add(time.Second)}, "pending power: the container will be restarted at 12:00:01"},
 		{"restart due", goal(Running, container("always")), Status{Phase: PhaseLeftover, Crashed: true, CrashMark: "m", RestartAt: now}, "start"},
 	} {

@@ -2,6 +2,7 @@ package power
 
 import (
 	"slices"
+	"time"
 
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -18,6 +19,8 @@ type Request struct {
 	Mark     string    // changes with every write to the configuration or the power file
 	Deferred string    // what a start waits for, "" for nothing
 	SkipLock bool      // the node goes down, or a task overrides the guest's lock
+
+	RestartDeadline time.Time // of a shutdown that a task has begun for its own work and taken back; else zero
 }
 
 // A File is the power file of a guest in a view.
@@ -42,8 +45,11 @@ func (b *Boot) ObserveRequest(vmid uint32, text []byte, file File, tasks Shutdow
 		return Request{Power: file.State, Mark: "unsaved"}, nil
 	}
 	// The file is read again after its mark was taken, so that any later write changes the mark.
-	if r.Power, err = b.Asks(vmid); r.Power == Stopped && !r.SkipLock {
+	switch r.Power, err = b.Asks(vmid); {
+	case r.Power == Stopped && !r.SkipLock:
 		r.Shutdown = tasks.Current(vmid)
+	case r.Power.On():
+		r.RestartDeadline = tasks.RestartDeadline(vmid)
 	}
 	return r, err
 }

@@ -19,6 +19,9 @@ import (
 type Shutdown struct {
 	Deadline time.Time `json:"deadline"`
 	Force    bool      `json:"force,omitempty"` // kill the guest at the deadline; otherwise it runs on
+	// Restarts says that a task stops the guest only for its own work. If it gives up, the guest may
+	// still obey, and is then started again.
+	Restarts bool `json:"restarts,omitempty"`
 
 	Before  State     `json:"before"` // what the power file said
 	Begun   time.Time `json:"begun"`
@@ -61,14 +64,30 @@ func (d Shutdowns) Current(vmid uint32) *Shutdown {
 	return nil
 }
 
+// RestartDeadline returns the deadline of a shutdown with Restarts that the guest's present process
+// was asked for, or the zero time. The agent removes the file when it cleans up after that process.
+func (d Shutdowns) RestartDeadline(vmid uint32) time.Time {
+	var s Shutdown
+	if statefile.Load(d.file(vmid), shutdownFormat, &s) != nil || !s.Restarts {
+		return time.Time{}
+	}
+	return s.Deadline
+}
+
+// Terms say how a guest is to be shut down. See Shutdown for Force and Restarts.
+type Terms struct {
+	Timeout         time.Duration
+	Force, Restarts bool
+}
+
 // Begin writes "stopped" into a guest's power file, with a timeout.
-func (d Shutdowns) Begin(vmid uint32, timeout time.Duration, force bool) (*Shutdown, error) {
+func (d Shutdowns) Begin(vmid uint32, t Terms) (*Shutdown, error) {
 	text, err := d.Tree.ReadFile(layout.PowerPath(vmid))
 	if err != nil && !missing(err) {
 		return nil, fmt.Errorf("guest %d: power: %w", vmid, err)
 	}
 	now := time.Now()
-	s := &Shutdown{Deadline: now.Add(timeout), Force: force, Before: State(format.PowerState(string(text))), Begun: now}
+	s := &Shutdown{Deadline: now.Add(t.Timeout), Force: t.Force, Restarts: t.Restarts, Before: State(format.PowerState(string(text))), Begun: now}
 	earlier := d.Current(vmid)
 	if earlier != nil && s.Before == Stopped {
 		s.Before = earlier.Before
@@ -106,6 +125,9 @@ func (d Shutdowns) Cancel(vmid uint32, s *Shutdown, forget func() error) (cancel
 	}
 	if err != nil {
 		return false, err
+	}
+	if s.Restarts { // for RestartDeadline
+		return true, nil
 	}
 	return true, d.remove(vmid)
 }

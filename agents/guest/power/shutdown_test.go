@@ -28,14 +28,14 @@ func TestOnlyTheLastShutdownRestoresThePowerFile(t *testing.T) {
 	}
 	must(os.Mkdir(d.Tree.Path(filepath.Dir(layout.PowerPath(100))), 0o755))
 	must(Write(d.Tree, 100, Running))
-	first, err := d.Begin(100, time.Minute, false)
+	first, err := d.Begin(100, Terms{Timeout: time.Minute})
 	must(err)
-	second, err := d.Begin(100, time.Hour, false)
+	second, err := d.Begin(100, Terms{Timeout: time.Hour})
 	must(err)
 	cancel(first, "stopped\n")
 	cancel(second, "running\n")
 
-	third, err := d.Begin(100, time.Hour, false)
+	third, err := d.Begin(100, Terms{Timeout: time.Hour})
 	must(err)
 	later := time.Now().Add(time.Second) // somebody writes "stopped" directly
 	must(os.Chtimes(d.Tree.Path(layout.PowerPath(100)), later, later))

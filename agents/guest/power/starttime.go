@@ -4,7 +4,6 @@ import (
 	"strconv"
 	"time"
 
-	"etcpve/agents/guest/guestkit"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -20,7 +19,7 @@ const (
 )
 
 // StartTimeoutOf returns how long a guest may take to start, by its configuration in a tree. It is
-// at least StartTimeout, and includes the time that a pre-start hookscript may take.
+// at least StartTimeout, and does not include the time of a hookscript.
 func StartTimeoutOf(tree pvefs.Tree, g layout.Guest) time.Duration {
 	v := view.Of(tree)
 	content, err := v.Read(g.Path())
@@ -28,14 +27,10 @@ func StartTimeoutOf(tree pvefs.Tree, g layout.Guest) time.Duration {
 		return StartTimeout
 	}
 	c, _ := v.ParseGuest(g.Kind, g.VMID, string(content))
-	timeout := StartTimeout
 	if g.Kind == layout.QEMU {
-		timeout = vmStartTimeout(c)
+		return vmStartTimeout(c)
 	}
-	if c.Main.Has("hookscript") {
-		timeout += guestkit.HookTimeout
-	}
-	return timeout
+	return StartTimeout
 }
 
 func vmStartTimeout(c *guest.Config) time.Duration {

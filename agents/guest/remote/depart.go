@@ -188,14 +188,21 @@ func (s *sending) joiner(socket string) func(context.Context, net.Conn) error {
 // finish makes the guest the other cluster's: that of a guest that ran by letting it go
 // on there. What fails afterwards is the other cluster's to complete.
 func (s *sending) finish(ctx context.Context) error {
+	rest := []string{cmdUnlock, cmdQuit}
+	switch {
+	case s.p.restart && s.IsStopRequested():
+		s.Log.Printf("%s is not started again, because it was asked to stop meanwhile", s.Name())
+	case s.p.restart:
+		ctx = context.WithoutCancel(ctx) // between the two commands, the guest would be off in both clusters
+		rest = []string{cmdUnlock, cmdStart, cmdQuit}
+		if err := s.Keep(keyStart, "1"); err != nil {
+			return err
+		}
+	case s.Text(keyRan) == "1":
+		rest = []string{cmdResume, cmdUnlock, cmdQuit}
+	}
 	if err := s.Keep(keyPhase, handed); err != nil {
 		return errors.Join(err, s.Keep(keyPhase, leaving)) // nobody was told anything
-	}
-	rest := []string{cmdResume, cmdUnlock, cmdQuit}
-	if s.p.restart {
-		rest = []string{cmdUnlock, cmdStart, cmdQuit}
-	} else if s.Text(keyRan) != "1" {
-		rest = rest[1:]
 	}
 	if _, err := s.line.ask(ctx, command{Cmd: rest[0]}); err != nil {
 		if _, ok := errors.AsType[refusal](err); ok { // it is not there
@@ -208,8 +215,15 @@ func (s *sending) finish(ctx context.Context) error {
 	}
 	s.trim(ctx)
 	for _, cmd := range rest[1:] {
-		if _, err := s.line.ask(ctx, command{Cmd: cmd}); err != nil {
+		_, err := s.line.ask(ctx, command{Cmd: cmd})
+		if err != nil {
 			s.Log.Warnf("remote: %s", err)
+		}
+		_, isRefused := errors.AsType[refusal](err)
+		if isAnswered := err == nil || isRefused; cmd == cmdStart && isAnswered {
+			if err := s.Keep(keyStart, ""); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

@@ -28,6 +28,7 @@ import (
 const (
 	keyPhase = "phase"
 	keyRan   = "ran"
+	keyStart = "start-unconfirmed" // the other cluster has not answered whether it has started the guest
 )
 
 // Phases of a guest that goes. What a repair does depends on them.
@@ -286,9 +287,11 @@ func (v Verbs) repairSend(ctx context.Context, j job.Job) error {
 	case leaving:
 		return v.stay(ctx, j)
 	case handed:
-		j.Log.Warnf("it is not known whether %s has arrived in the target cluster: check there. On this cluster it is stopped and locked; run '%s unlock %d' to unlock it", j.Name(), guestkit.Tool(j.Kind), j.VMID)
-		return j.Guest.Stop(ctx, j.VMID, j.Log.Printf)
+		return keepOff(ctx, j, "arrived")
 	case there:
+		if j.Bool(keyStart) {
+			return keepOff(ctx, j, "been started")
+		}
 		if err := j.Guest.Stop(ctx, j.VMID, j.Log.Printf); err != nil {
 			return err
 		}
@@ -302,6 +305,16 @@ func (v Verbs) repairSend(ctx context.Context, j job.Job) error {
 	return nil
 }
 
+// keepOff leaves a guest stopped and locked that may run in the other cluster, and makes that a listed problem.
+func keepOff(ctx context.Context, j job.Job, event string) error {
+	j.Log.Warnf("it is not known whether %s has %s in the target cluster: check there. On this cluster it is stopped and locked; run '%s unlock %d' to unlock it",
+		j.Name(), event, guestkit.Tool(j.Kind), j.VMID)
+	if err := j.Guest.Stop(ctx, j.VMID, j.Log.Printf); err != nil {
+		return err
+	}
+	return inventory.Update(ctx, j.Tree, j.VMID, func(r *inventory.Record) { r.MayRunElsewhere = true })
+}
+
 // stay lets the guest go on here as before.
 func (v Verbs) stay(ctx context.Context, j job.Job) error {
 	running, err := j.Running(ctx, j.VMID)
@@ -309,7 +322,7 @@ func (v Verbs) stay(ctx context.Context, j job.Job) error {
 		return err
 	}
 	if move.Restarts(j) && j.Text(keyRan) != "" {
-		if err := power.Write(j.Tree, j.VMID, power.Running); err != nil {
+		if err := j.RestorePower(ctx, power.Running); err != nil {
 			return err
 		}
 	} else if ran := j.Text(keyRan); running && ran != "" {

@@ -116,7 +116,7 @@ func (j Work) Rollback(ctx context.Context) error {
 	if running, err := j.Running(ctx, j.VMID); err != nil || running {
 		return err
 	}
-	return j.Guest.Start(ctx, j.VMID)
+	return j.StartWithHooks(ctx)
 }
 
 // resume starts a guest in the memory of the snapshot that it was returned to, if

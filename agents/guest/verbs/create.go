@@ -248,7 +248,7 @@ func (j Work) JoinAndStart(ctx context.Context) error {
 	if err := j.RequestHAState(ctx, "started"); err != nil {
 		return err
 	}
-	return j.Guest.Start(ctx, j.VMID)
+	return j.StartWithHooks(ctx)
 }
 
 // UndoCreate removes a guest that could not be made, if it is still locked for that.

@@ -404,6 +404,24 @@ func TestWorkersLeaveTheLRMFree(t *testing.T) {
 	}
 }
 
+// hooked are guests whose starts all wait for a hookscript.
+type hooked struct{ slow }
+
+func (hooked) AwaitsHook(string) bool { return true }
+
+func TestAStartThatWaitsForAHookTakesNoWorker(t *testing.T) {
+	n, l := newNode(map[string]ha.Service{"vm:1": {State: ha.Started}, "vm:2": {State: ha.Started}})
+	g := hooked{slow{n, make(chan string, 2), make(chan string)}}
+	l.work = newWork("n1", g, func(ha.Level, string) {}, 1)
+	l.Step()
+	l.Step()
+	if got := len(l.work.busy); got != 2 {
+		t.Errorf("got %d starts under way, want 2", got)
+	}
+	close(g.leave)
+	l.Wait()
+}
+
 func TestANodeThatPowersOffKeepsItsShortLeaseInItsStatus(t *testing.T) {
 	n, l := newNode(map[string]ha.Service{"vm:1": {State: ha.Started}})
 	l.Guard.WantedLease = func() ha.Lease { return 25 }

@@ -25,6 +25,11 @@ type StartWaiter interface {
 	AwaitStart(sid string)
 }
 
+// A HookWaiter has guests whose start may wait for a hookscript for any time. Such a job takes no worker.
+type HookWaiter interface {
+	AwaitsHook(sid string) bool
+}
+
 // A job asks for one service to be brought into a state.
 type job struct {
 	uid        string // "": nobody waits for the result
@@ -131,7 +136,11 @@ func (w *work) stopAll(services map[string]*ha.Service) {
 // read, and the jobs wait.
 func (w *work) run(configured func() map[string]ha.Resource) {
 	w.collect()
-	if isFull := w.limit > 0 && len(w.busy) >= w.limit; isFull || len(w.queue) == 0 {
+	if len(w.queue) == 0 {
+		return
+	}
+	limit := w.limit + w.awaitingHooks()
+	if w.limit > 0 && len(w.busy) >= limit {
 		return
 	}
 	resources := configured()
@@ -139,7 +148,7 @@ func (w *work) run(configured func() map[string]ha.Resource) {
 		return
 	}
 	for _, sid := range slices.Sorted(maps.Keys(w.queue)) {
-		if w.busy[sid] || w.limit > 0 && len(w.busy) >= w.limit {
+		if w.busy[sid] || w.limit > 0 && len(w.busy) >= limit {
 			continue
 		}
 		j := w.queue[sid]
@@ -162,6 +171,17 @@ func (w *work) run(configured func() map[string]ha.Resource) {
 			}
 		}()
 	}
+}
+
+// awaitingHooks counts the jobs that wait for a hookscript.
+func (w *work) awaitingHooks() (count int) {
+	waiter, ok := w.guests.(HookWaiter)
+	for sid := range w.busy {
+		if ok && waiter.AwaitsHook(sid) {
+			count++
+		}
+	}
+	return count
 }
 
 // collect files the outcomes of jobs that have ended beside the LRM.

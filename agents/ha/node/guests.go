@@ -18,6 +18,7 @@ import (
 	"etcpve/agents/ha/lrm"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/kit/wait"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
@@ -48,6 +49,7 @@ type guests struct {
 var (
 	_ lrm.Guests      = guests{}
 	_ lrm.StartWaiter = guests{}
+	_ lrm.HookWaiter  = guests{}
 )
 
 // Running reports whether a guest uses its disks. Where its kind can tell, its agent is
@@ -91,12 +93,16 @@ func (g guests) Start(sid string) error {
 	}
 	var said report
 	isFrozen := isFrozenAtStart(g.files.Root, at)
-	err = g.await(power.StartTimeoutOf(g.files.Root, at), func() bool {
+	err = g.awaitBeyondHook(at, func() bool {
 		if err := g.checkOwnCopy(at); err != nil {
 			said = report{failed: true, reason: err.Error()}
 			return true
 		}
 		said = g.report(at)
+		if said.awaitsHook && isToBeOff(g.files.Root, sid) {
+			said = report{failed: true, reason: power.ErrWithdrawn.Error()}
+			return true
+		}
 		if isFrozen && said.guest == string(power.Paused) && g.Running(sid) {
 			return true
 		}
@@ -114,6 +120,38 @@ func (g guests) Start(sid string) error {
 		err = errors.Join(err, power.Write(g.files.Root, at.VMID, power.Stopped))
 	}
 	return err
+}
+
+// awaitBeyondHook waits for the end of a start. Its timeout counts from the end of a pre-start hookscript.
+func (g guests) awaitBeyondHook(at layout.Guest, isOver func() bool) error {
+	for {
+		isDone := false
+		err := g.await(power.StartTimeoutOf(g.files.Root, at), func() bool {
+			isDone = isOver()
+			return isDone || g.report(at).awaitsHook
+		})
+		if err != nil {
+			return err
+		}
+		if isDone {
+			return nil
+		}
+		if err := wait.Sleep(g.ctx, poll); err != nil {
+			return err
+		}
+	}
+}
+
+// AwaitsHook reports whether the start of a guest waits for its pre-start hookscript.
+func (g guests) AwaitsHook(sid string) bool {
+	at, err := guestOf(sid, g.node)
+	return err == nil && g.report(at).awaitsHook
+}
+
+// isToBeOff reports whether the configuration of HA asks for a service to be off.
+func isToBeOff(tree pvefs.Tree, sid string) bool {
+	services, _ := view.Of(tree).HA() // one that cannot be read asks for nothing
+	return services[sid] == "stopped" || services[sid] == "disabled"
 }
 
 // isFrozenAtStart reports whether a VM has the option freeze, with which its start ends before its CPUs run.
@@ -147,7 +185,7 @@ func (g guests) Stop(sid string, timeout *int) error {
 		wait = time.Duration(*timeout) * time.Second
 	}
 	if runner, ok := g.runners[at.Kind].(job.Stopper); ok && timeout != nil {
-		_, err = runner.Shutdowns().Begin(at.VMID, wait, true) // so that the agent does not kill it earlier
+		_, err = runner.Shutdowns().Begin(at.VMID, power.Terms{Timeout: wait, Force: true}) // so that the agent does not kill it earlier
 	} else {
 		err = power.Write(g.files.Root, at.VMID, power.Stopped)
 	}
@@ -270,6 +308,8 @@ func (g guests) kill(at layout.Guest) {
 
 // report is what the agent of a guest says of it.
 type report struct {
+	awaitsHook bool // its pre-start hookscript runs
+
 	guest, reason string
 	failed        bool
 	time          time.Time
@@ -283,7 +323,7 @@ func (g guests) report(at layout.Guest) (r report) {
 		return r
 	}
 	said := reconcile.ParseDocument(text)
-	r = report{guest: said.Value("guest"), failed: said.State == reconcile.Failed, time: said.Time}
+	r = report{guest: said.Value("guest"), failed: said.State == reconcile.Failed, time: said.Time, awaitsHook: guestkit.PreStart.IsAwaited(said)}
 	if n := len(said.Errors); n > 0 {
 		r.reason = said.Errors[n-1]
 	}

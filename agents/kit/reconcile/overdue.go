@@ -24,10 +24,13 @@ type progress struct {
 	waker      Waker
 	freeWorker func() // may be called more than once
 
+	announcing sync.Mutex // keeps the calls of announce in order
+
 	mu       sync.Mutex // guards what follows
 	step     string     // what the run does now
 	blocker  string     // what that step waits for, if it has said so
-	announce func(reason string)
+	announce func(n notice, isOverdue bool)
+	notice   *notice // what the status says while the step waits on purpose
 
 	dependencies map[string]func() error // see DependsOn
 }
@@ -50,7 +53,7 @@ func (p *progress) update(change func()) {
 func (p *progress) setStep(step string) { p.update(func() { p.step = step }) }
 
 // onOverdue sets the function that puts the reason of a delay into the status.
-func (p *progress) onOverdue(announce func(reason string)) {
+func (p *progress) onOverdue(announce func(n notice, isOverdue bool)) {
 	p.update(func() { p.announce = announce })
 }
 
@@ -90,14 +93,57 @@ func (p *progress) cause() string {
 }
 
 func (p *progress) announceOverdue(cause string) {
+	p.announcing.Lock()
+	defer p.announcing.Unlock()
 	p.mu.Lock()
+	n := p.notice
 	announce, reason := p.announce, fmt.Sprintf("%s has not finished after %s", cmp.Or(p.step, "reading the files"), overdueAfter)
 	p.mu.Unlock()
 	if cause != "" {
 		reason += ": " + cause
 	}
+	switch {
+	case announce == nil:
+	case n != nil:
+		announce(*n, true)
+	default:
+		announce(notice{reason: reason}, true)
+	}
+}
+
+// A notice is what the status says of a run that has not ended.
+type notice struct {
+	reason string
+	facts  []Line
+}
+
+// Waiting is Blocked for a wait that may last any time, and whose reason the status shows at once. If
+// the run becomes overdue, the facts replace the lines with the same keys in its last status.
+func Waiting(ctx context.Context, reason string, facts ...Line) (done func()) {
+	p, unblocked := progressOf(ctx), Blocked(ctx, reason)
+	p.show(&notice{reason, facts})
+	return func() {
+		p.show(nil)
+		unblocked()
+	}
+}
+
+// show sets the notice, and puts its reason into the status, or else the step.
+func (p *progress) show(n *notice) {
+	if p == nil {
+		return
+	}
+	p.announcing.Lock()
+	defer p.announcing.Unlock()
+	p.mu.Lock()
+	announce, reason := p.announce, p.step+" has not finished yet"
+	p.notice = n
+	p.mu.Unlock()
+	if n != nil {
+		reason = n.reason
+	}
 	if announce != nil {
-		announce(reason)
+		announce(notice{reason: reason}, false)
 	}
 }
 

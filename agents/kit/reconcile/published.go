@@ -3,6 +3,7 @@ package reconcile
 import (
 	"log/slog"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -83,8 +84,9 @@ type runStatus struct {
 	key      string
 	lostView error // the panic that has kept the run from reading the files or the machine
 
-	ending  sync.Mutex // guards isEnded, and is held while a running key's status is written
+	ending  sync.Mutex // guards what follows, and is held while a running key's status is written
 	isEnded bool
+	facts   []Line
 }
 
 // end makes sure that amendWhileRunning writes nothing from now on.
@@ -102,13 +104,21 @@ func (s *runStatus) fail(err error, subject func() Report) {
 	s.writeAmended(base, Line{Key: "error", Value: err.Error()})
 }
 
-func (s *runStatus) amendWhileRunning(line Line, subject func() Report) {
+// amendWhileRunning publishes the last status with a notice. Its facts stay for the rest of the run.
+func (s *runStatus) amendWhileRunning(n notice, subject func() Report) {
 	base := s.base(subject)
 	s.ending.Lock()
 	defer s.ending.Unlock()
-	if !s.isEnded {
-		s.writeAmended(base, line)
+	if s.isEnded {
+		return
 	}
+	if n.facts != nil {
+		s.facts = n.facts
+	}
+	for _, fact := range s.facts {
+		base.text = strings.Replace(base.text, "\n"+fact.Key+": "+ParseDocument(base.text).Value(fact.Key)+"\n", "\n", 1)
+	}
+	s.writeAmended(base, append(slices.Clone(s.facts), Line{Key: "pending", Value: "agent: " + n.reason})...)
 }
 
 // base returns the last status of the key. If it has none yet, that is a document without a digest,
@@ -128,12 +138,16 @@ func (s *runStatus) base(subject func() Report) lastReport {
 	return lastReport{r.Path, strings.Replace(text, "digest: "+layout.Digest("")+"\n", "", 1)}
 }
 
-func (s *runStatus) writeAmended(base lastReport, line Line) {
+func (s *runStatus) writeAmended(base lastReport, lines ...Line) {
 	if base.path == "" || !s.hasStatusDir() {
 		return
 	}
-	line.Value = line.Value[:min(len(line.Value), maxLine/8)] // the document may be nearly full
-	if err := s.writeDocument(base.path, report.Amend([]byte(base.text), report.Line(line))); err != nil {
+	var more []report.Line
+	for _, line := range lines {
+		line.Value = line.Value[:min(len(line.Value), maxLine/8)] // the document may be nearly full
+		more = append(more, report.Line(line))
+	}
+	if err := s.writeDocument(base.path, report.Amend([]byte(base.text), more...)); err != nil {
 		s.log.Warn("status not published", "path", base.path, "err", err)
 	}
 }

@@ -117,9 +117,11 @@ func (r *runner[D, O, A]) settle(ctx context.Context, key string, w *watcher, st
 func (r *runner[D, O, A]) plan(ctx context.Context, key string, w *watcher, status *runStatus) (desired D, observed O, plan []A, err error) {
 	w.follow(key, r.watched, func(v *view.View) { desired, err = r.desired(v, key) })
 	known := desired
-	progressOf(ctx).onOverdue(func(reason string) {
-		r.log.Warn("key is overdue", "key", key, "reason", reason)
-		status.amendWhileRunning(Line{Key: "pending", Value: "agent: " + reason}, func() Report { return r.subject(key, known) })
+	progressOf(ctx).onOverdue(func(n notice, isOverdue bool) {
+		if isOverdue {
+			r.log.Warn("key is overdue", "key", key, "reason", n.reason)
+		}
+		status.amendWhileRunning(n, func() Report { return r.subject(key, known) })
 	})
 	if errors.Is(err, errPanic) {
 		status.lostView = err

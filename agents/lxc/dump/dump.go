@@ -307,11 +307,13 @@ func (w *work) stop(ctx context.Context) error {
 
 // restart unlocks the container, whose files have been read, so that it starts with what was saved meanwhile.
 func (w *work) restart(ctx context.Context) error {
-	w.Log.Printf("restarting guest")
 	w.at.EndSkipLock(w.VMID) // of a backup that has died in the shutdown
 	err := w.RemoveLock(ctx, w.VMID, guestkit.LockBackup)
 	if err == nil {
-		err = w.at.Start(ctx, w.VMID)
+		err = w.RunAgain(ctx, func() error {
+			w.Log.Printf("restarting guest")
+			return w.at.Start(ctx, w.VMID)
+		})
 	}
 	return errors.Join(err, w.Keep(stoppedKey, ""))
 }

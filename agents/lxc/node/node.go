@@ -119,7 +119,7 @@ func (n Node) AwaitPostStop(ctx context.Context, vmid uint32) error {
 	if err != nil || !stopped.Begun || stopped.Config["hookscript"] == "" {
 		return err
 	}
-	return n.AwaitAgent(ctx, vmid, time.Now(), guestkit.HookTimeout+endWait, statusPoll, func(context.Context) bool {
+	return n.AwaitAgent(ctx, vmid, time.Now(), guestkit.StopHookTimeout+endWait, statusPoll, func(context.Context) bool {
 		r, _, err := n.records().Load(vmid)
 		state := n.Said(vmid).State
 		hasNoAgent := state == "" || state == reconcile.Unknown
@@ -332,3 +332,6 @@ func (n Node) Kill(vmid uint32) error {
 
 // Travels is false: containers move while they are off.
 func (Node) Travels() bool { return false }
+
+// HookOutput has what the containers' hookscripts have printed.
+func (n Node) HookOutput() guestkit.HookOutput { return guestkit.HookOutput(n.RunDir) }

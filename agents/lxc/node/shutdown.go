@@ -30,14 +30,11 @@ const listenWait = time.Second
 // ShutDownToRestart shuts a container down for a reboot, a migration or a backup. It is killed, with
 // a warning, after the timeout, or early if its first process does not handle the shutdown signal.
 func (n Node) ShutDownToRestart(ctx context.Context, j job.Job, timeout time.Duration) error {
-	return j.ShutDown(ctx, restarting{n, j}, timeout, true)
+	return j.ShutDownToRestart(ctx, restarting{n}, timeout, true)
 }
 
 // restarting does not wait for a container that cannot hear the request.
-type restarting struct {
-	Node
-	job job.Job
-}
+type restarting struct{ Node }
 
 func (n restarting) AwaitStopped(ctx context.Context, vmid uint32, since time.Time, limit time.Duration) (err error) {
 	deadline, unsent := time.Now().Add(limit), false
@@ -49,8 +46,7 @@ func (n restarting) AwaitStopped(ctx context.Context, vmid uint32, since time.Ti
 		}
 		r, _, _ := n.records().Load(vmid) // without a record the wait ends by itself
 		if unsent && r.Unsent {
-			n.job.Log.Warnf("the first process of %s does not handle the shutdown signal - stopping it by force", n.job.Name())
-			return n.Stop(ctx, vmid, n.job.Log.Printf)
+			return job.ErrDeaf
 		}
 		unsent = r.Unsent
 	}

@@ -98,6 +98,7 @@ type Out struct {
 	Settings []Setting
 	Seccomp  string // the file that the settings name, "" if there is none
 	Warnings []string
+	Appended string // lines that a pre-start hookscript has added
 }
 
 // Text is the file that liblxc reads.
@@ -106,7 +107,7 @@ func (o Out) Text() string {
 	for _, s := range o.Settings {
 		fmt.Fprintf(&b, "%s = %s\n", s.Key, s.Value)
 	}
-	return b.String()
+	return b.String() + o.Appended
 }
 
 func (o *Out) add(key, value string) { o.Settings = append(o.Settings, Setting{key, value}) }

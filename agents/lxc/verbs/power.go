@@ -151,25 +151,12 @@ func (j power) reboot(ctx context.Context) error {
 	if err := j.lives(ctx); err != nil {
 		return err
 	}
-	if err := j.Keep(job.BegunKey, "1"); err != nil {
-		return err
-	}
 	timeout, err := j.timeout(ctx)
 	if err != nil {
 		return err
 	}
-	if err := j.at.ShutDownToRestart(ctx, j.Job, timeout); err != nil {
-		return err
-	}
-	return j.at.Start(ctx, j.VMID)
-}
-
-// repairReboot does not leave a container off that was to come back.
-func (j power) repairReboot(context.Context) error {
-	if !j.Bool(job.BegunKey) {
-		return nil
-	}
-	return want.Write(j.Tree, j.VMID, want.Running)
+	shutDown := func() error { return j.at.ShutDownToRestart(ctx, j.Job, timeout) }
+	return j.Reboot(ctx, shutDown, func() error { return j.at.Start(ctx, j.VMID) })
 }
 
 func (j power) suspend(ctx context.Context) error {

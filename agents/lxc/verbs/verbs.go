@@ -49,7 +49,7 @@ func Tasks(at node.Node) kinds.Tasks {
 	is := func(what string) string { return guestkit.TaskType(layout.LXC, what) }
 	run := func(do func(power, context.Context) error) kinds.Verb {
 		return func(ctx context.Context, j job.Job) error {
-			return j.WithHookOutput(ctx, guestkit.HookOutput(at.RunDir), func() error { return do(power{j, at}, ctx) })
+			return j.WithHookOutput(ctx, func() error { return do(power{j, at}, ctx) })
 		}
 	}
 	tasks := kinds.Work{Kind: layout.LXC, Job: at.Job, Guest: Of, Snapshots: func(j job.Job) snapshot.Work { return snapshot.Work{Job: j, Returned: at.Release} }}.Tasks(
@@ -59,7 +59,7 @@ func Tasks(at node.Node) kinds.Tasks {
 			Move: func(ctx context.Context, j job.Job) error { return Of(j).Move(ctx) }, Rescan: func(ctx context.Context, j job.Job) error { return Of(j).Rescan(ctx) },
 		},
 		map[string]kinds.Verb{
-			is("reboot"): run(power.repairReboot), "resize": repairResize,
+			is("reboot"): run(power.RepairReboot), "resize": repairResize,
 			is("config"): func(ctx context.Context, j job.Job) error { return Of(j).RepairConfigure(ctx) },
 			Move:         func(ctx context.Context, j job.Job) error { return Of(j).RepairMove(ctx) },
 		})

@@ -265,21 +265,26 @@ func (w *work) restart(ctx context.Context) error {
 		return err
 	}
 	w.Log.Printf("stopping guest")
-	shutdown := w.power()
+	timeout, force := w.how.StopWait, false
 	if !c.Main.Bool(w.Kind, "acpi") { // it has no power button, so waiting for it would be in vain
-		shutdown.Params["timeout"], shutdown.Params["forceStop"] = "0", "1"
+		timeout, force = 0, true
 	}
-	if err := shutdown.Shutdown(ctx); err != nil {
+	if err := w.power().ShutDownFor(ctx, w.Job, timeout, force); err != nil {
 		return err
 	}
+	staysOff := w.IsStopRequested()
 	w.Log.Printf("starting guest")
-	return w.power().Become(ctx, state.Paused, w.power().VM.StartTimeout(w.VMID), "prelaunch")
+	err = w.power().Become(ctx, state.Paused, w.vm.StartTimeout(w.VMID), "prelaunch")
+	if staysOff { // the agent ends this QEMU when the backup has unlocked the VM
+		err = errors.Join(err, w.vm.Power(context.WithoutCancel(ctx), w.VMID, state.Stopped))
+	}
+	return err
 }
 
 // power switches the VM in spite of the backup's lock.
 func (w *work) power() power.Work {
 	j := w.Job
-	j.Params = map[string]string{"skiplock": "1", "timeout": fmt.Sprint(int(w.how.StopWait.Seconds()))}
+	j.Params = map[string]string{"skiplock": "1"}
 	return power.Of(j)
 }
 
@@ -299,9 +304,11 @@ func (w *work) resume(ctx context.Context) (err error) {
 		}
 		w.vm.SyncClock(ctx, w.VMID, w.Log.Printf)
 	case stopped:
-		w.Log.Printf("resuming guest")
 		w.release(hold.Halt)
-		err = w.power().Become(ctx, state.Running, w.power().VM.StartTimeout(w.VMID), "running")
+		err = w.RunAgain(ctx, func() error {
+			w.Log.Printf("resuming guest")
+			return w.power().Become(ctx, state.Running, w.vm.StartTimeout(w.VMID), "running")
+		})
 	default:
 		return nil
 	}

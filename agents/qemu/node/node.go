@@ -228,3 +228,6 @@ func Talker(m *monitor.Monitor) func(ctx context.Context, command string, args m
 		return Command(ctx, m, command, args, result)
 	}
 }
+
+// HookOutput has what the VMs' hookscripts have printed.
+func (p Node) HookOutput() guestkit.HookOutput { return guestkit.HookOutput(p.RunDir) }

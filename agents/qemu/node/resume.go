@@ -150,7 +150,7 @@ func (p Node) Stop(ctx context.Context, vmid uint32, say func(format string, arg
 		return err
 	}
 	if running {
-		if r, _, err := p.Record(vmid); err == nil && (r.Hooked || r.Begun) && r.Stopping.IsZero() { // post-start may still run
+		if r, _, err := p.Record(vmid); err == nil && (r.Hooked || r.Begun) && r.Stopping.IsZero() {
 			job.RunPreStop(ctx, p.Catalog, p.RunDir, vmid, r.Config["hookscript"], say)
 		}
 		err = p.noteStop(ctx, vmid, time.Now().Truncate(time.Second))

@@ -9,7 +9,6 @@ package verbs
 import (
 	"context"
 
-	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/kinds"
 	"etcpve/agents/guest/verbs"
@@ -42,7 +41,7 @@ type Verbs struct{ node.Node }
 func run(do func(power.Work, context.Context) error) kinds.Verb {
 	return func(ctx context.Context, j job.Job) error {
 		w := power.Of(j)
-		return j.WithHookOutput(ctx, guestkit.HookOutput(w.VM.RunDir), func() error { return do(w, ctx) })
+		return j.WithHookOutput(ctx, func() error { return do(w, ctx) })
 	}
 }
 
@@ -88,8 +87,8 @@ func (v Verbs) Handlers() map[string]task.Handler {
 // needs none: its power file is written, and the agent of VMs goes on.
 func (v Verbs) Repairs() map[string]task.Handler {
 	return v.tasks(nil, map[string]kinds.Verb{
-		Suspend: run(power.Work.RepairSuspend),
-		Create:  shared(verbs.Work.RepairCreate), Restore: shape(provision.Work.RepairRestore),
+		Suspend: run(power.Work.RepairSuspend), Reboot: run(power.Work.RepairReboot),
+		Create: shared(verbs.Work.RepairCreate), Restore: shape(provision.Work.RepairRestore),
 		Configure: shared(verbs.Work.RepairConfigure), CloudInit: shape(provision.Work.RepairCloudInit), Enroll: shape(provision.Work.RepairEnroll),
 		ImportDisk: shared(verbs.Work.RepairMade), Move: shared(verbs.Work.RepairMove), Provision: shared(verbs.Work.RepairSystem),
 	}).Repairs

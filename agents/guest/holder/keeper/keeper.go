@@ -82,7 +82,7 @@ func New(files conf.Files, guests Guests, log *slog.Logger) *Keeper {
 		files: files, agentFiles: files, guests: guests, log: log, events: make(chan string, 1024), slots: make(chan struct{}, maxMoves),
 		straysChanged: make(chan struct{}, 1), strays: map[uint32]bool{},
 	}
-	k.files.LockWait = 10 * time.Minute // longer than a start with its hookscript
+	k.files.LockWait = 10 * time.Minute // longer than a stop with its hookscript
 	k.migrations.Backoff, k.migrations.Log = backoff, log
 	k.migrations.Ended = func(m *migration, _, _ error) { k.Wake(m.vmid) }
 	records := holder.Watch(files.Tree, files.Node, k.isHere)

@@ -14,7 +14,6 @@ import (
 	"etcpve/cfs/layout/pvefs"
 )
 
-// Modification times count whole seconds, so saves within one second have the same mark.
 func TestEachSaveWithinOneSecondIsListedOnce(t *testing.T) {
 	r := &Recorder{Tree: pvefs.At(t.TempDir()), Node: "n1", Kind: layout.QEMU, LogDir: t.TempDir(), Log: slog.Default()}
 	tasks, versions := r.Tree.Path(task.Dir(r.Node)), r.Tree.Path(history.Dir, layout.PowerPath(100))
@@ -35,7 +34,7 @@ func TestEachSaveWithinOneSecondIsListedOnce(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(versions, "log"), []byte(line), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		if err := r.Run(100, power.DoStart, power.Request{Power: power.Running, Mark: "config/49"}, func() error { return nil }); err != nil {
+		if err := r.Run(100, power.DoStart, power.Request{Power: power.Running, Mark: fmt.Sprint("config/", c.index)}, func() error { return nil }); err != nil {
 			t.Fatal(err)
 		}
 		if listed, _ := filepath.Glob(filepath.Join(tasks, "*:qmstart:100:ann@pve:")); len(listed) != c.want {

@@ -176,6 +176,9 @@ func NoteNewVolume(ctx context.Context, tree pvefs.Tree, vmid uint32, volume str
 
 // noteLock remembers a lock that is set. That of a creation comes with the file, and is seen when it goes.
 func (r *Record) noteLock(old, lock string) {
+	if lock != old {
+		r.MayRunElsewhere = false
+	}
 	switch {
 	case lock != old && lock != "":
 		r.LastLock = lock

@@ -57,6 +57,8 @@ type Record struct {
 	Copied map[string]string `json:"copied,omitempty"`
 	// System is what ostemplate or clone-from has created.
 	System System `json:"system,omitzero"`
+	// MayRunElsewhere says that a migration to another cluster has ended without an answer. It holds while the guest keeps that lock.
+	MayRunElsewhere bool `json:"may-run-elsewhere,omitempty"`
 	// Failure is the last request of the file that could not be met.
 	Failure Failure `json:"failure,omitzero"`
 	// Backups has what the guest's backups do not say themselves.

@@ -68,6 +68,7 @@ func (j Work) Start(ctx context.Context) (failure error) {
 		// A start that failed is no rule for the next one.
 		defer func() { failure = errors.Join(failure, j.VM.ForgetResume(j.VMID)) }()
 	}
+	j.VM.CountsHookTime = j.Seconds("timeout", 0) > 0
 	start := func() error {
 		return j.Become(ctx, power.Running, j.Seconds("timeout", j.VM.StartTimeout(j.VMID)), "running")
 	}
@@ -157,22 +158,31 @@ func (j Work) shutDownHere(ctx context.Context) error {
 	if err != nil || !running && !power.IsOn(j.Tree, j.VMID) {
 		return err
 	}
-	timeout := j.Seconds("timeout", power.DownTime(c.Main.Get("startup")))
-	err = j.skippingLock(timeout+j.VM.StartTimeout(j.VMID), func() error { return j.ShutDown(ctx, j.VM, timeout, j.Bool("forceStop")) })
+	return j.shutDownBy(ctx, j.ShutDown, j.Seconds("timeout", power.DownTime(c.Main.Get("startup"))), j.Bool("forceStop"))
+}
+
+// shutDownBy calls a job's ShutDown or ShutDownToRestart.
+func (j Work) shutDownBy(ctx context.Context, shutDown func(context.Context, job.Stopper, time.Duration, bool) error, timeout time.Duration, force bool) error {
+	err := j.skippingLock(timeout+j.VM.StartTimeout(j.VMID), func() error { return shutDown(ctx, j.VM, timeout, force) })
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
 	return fmt.Errorf("VM quit/powerdown failed - %w", err)
 }
 
+// ShutDownFor shuts the VM down for the work of a task, which has to call RunAgain.
+func (j Work) ShutDownFor(ctx context.Context, task job.Job, timeout time.Duration, force bool) error {
+	return j.shutDownBy(ctx, task.ShutDownToRestart, timeout, force)
+}
+
 func (j Work) Reboot(ctx context.Context) error {
-	if _, err := j.Live(ctx); err != nil {
+	c, err := j.Live(ctx)
+	if err != nil {
 		return err
 	}
-	if err := j.Shutdown(ctx); err != nil {
-		return err
-	}
-	return j.Become(ctx, power.Running, j.VM.StartTimeout(j.VMID), "running")
+	timeout := j.Seconds("timeout", power.DownTime(c.Main.Get("startup")))
+	shutDown := func() error { return j.ShutDownFor(ctx, j.Job, timeout, false) }
+	return j.Job.Reboot(ctx, shutDown, func() error { return j.Become(ctx, power.Running, j.VM.StartTimeout(j.VMID), "running") })
 }
 
 func (j Work) Reset(ctx context.Context) error {
