@@ -85,9 +85,9 @@ func (h holder) holdMoves() {
 		if r.id == "" {
 			continue
 		}
-		stays, isLeaving := wanted[from] == r.id, h.IsLeaving != nil && h.IsLeaving(from)
+		stays, isLeaving := mayBeSame(wanted[from], r.id), h.IsLeaving != nil && h.IsLeaving(from)
 		for _, to := range slices.Sorted(maps.Keys(wanted)) {
-			isNewThere := wanted[to] == r.id && resourceOf(h.Kind, to, h.InEffect[to]).id != r.id
+			isNewThere := mayBeSame(wanted[to], r.id) && !mayBeSame(resourceOf(h.Kind, to, h.InEffect[to]).id, r.id)
 			switch {
 			case !isNewThere, stays && r.isShareable:
 			case stays:
@@ -148,7 +148,7 @@ func WithWholeMoves(c *guest.Config, keys []string, waiting map[string]string) [
 	moves := func(from, to string) bool {
 		id := attachedResource(c.Kind, from, waiting[from]).id
 		_, waits := waiting[to]
-		return waits && id != "" && id == resourceOf(c.Kind, to, wanted.Get(to)).id
+		return waits && id != "" && mayBeSame(id, resourceOf(c.Kind, to, wanted.Get(to)).id)
 	}
 	for i := 0; i < len(all); i++ {
 		for _, other := range slices.Sorted(maps.Keys(waiting)) {

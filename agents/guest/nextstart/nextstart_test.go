@@ -39,6 +39,7 @@ func TestHold(t *testing.T) {
 		"swapped addresses":       {vm, "net0: virtio=MAC1; net1: virtio=MAC2", "net0: virtio=MAC2; net1: virtio=MAC1", "", "net0 net1"},
 		"a respelled address":     {vm, "net0: virtio=MAC1", "net1: model=e1000,macaddr=bc:24:11:00:00:0a", "", "net0 net1"},
 		"an unknown key":          {vm, "net0: virtio=MAC1; scsi0: DISK1", "nte0: virtio=bc-24-11-00-00-0a;  scis0: DISK1", "", "net0 scsi0"},
+		"a volume by its path":    {vm, "scsi0: tank:vm-100-disk-0; scsi1: /dev/pve/vm-100-disk-1", "sata0: /dev/zvol/tank/vm-100-disk-0; sata1: thin:vm-100-disk-1", "", "sata0 sata1 scsi0 scsi1"},
 		"a longer name":           {vm, "scsi0: /dev/sdb", "scis0: /dev/sdb1", "", ""},
 		"a key in upper case":     {vm, "scsi0: DISK1", "SCSI0: DISK1,iops=5", "", ""},
 		"what does not count":     {vm, "scsi0: DISK1", "#scsi0: DISK1; description: DISK1; unused0: DISK1; [old]; scsi1: DISK1; scis0: DISK1", "", ""},

@@ -24,6 +24,16 @@ type resource struct {
 	isCDImage   bool
 }
 
+// mayBeSame compares the IDs of two resources. A path may be a volume on a storage, which gives the file or device its name.
+func mayBeSame(a, b string) bool {
+	if path.IsAbs(a) == path.IsAbs(b) {
+		return a == b
+	}
+	name := func(id string) string { return id[strings.LastIndexAny(id, ":/")+1:] }
+	isVolume := inventory.NamedAfter(a) != 0 || inventory.NamedAfter(b) != 0
+	return isVolume && name(a) == name(b)
+}
+
 // cloudInitID stands for a VM's only cloud-init drive, whether or not its volume exists yet.
 const cloudInitID = "cloud-init drive"
 

@@ -204,7 +204,19 @@ func (t Tracker) complete(ctx context.Context, c *guest.Config, r *inventory.Rec
 			warn(c, r, n.Key, "a save lacked the MAC address, so the card has its earlier one again; to change it, write another one into the line")
 		}
 	}
+	unlistAttached(c, *r)
 	return t.listUnused(ctx, c, r)
+}
+
+// unlistAttached removes the unusedN that listUnused has added for a volume that is attached again.
+func unlistAttached(c *guest.Config, r inventory.Record) {
+	for _, key := range c.Main.Series("unused") {
+		volume := guest.BareVolume(c.Main.Get(key))
+		isAttached := slices.ContainsFunc(guest.Volumes(c.Kind, c.Main), func(v guest.Volume) bool { return v.Volume == volume })
+		if isAttached && slices.Contains(r.TakenOut, volume) {
+			c.Main.Delete(key)
+		}
+	}
 }
 
 func (t Tracker) save(ctx context.Context, vmid uint32, read, updated string, r inventory.Record) error {

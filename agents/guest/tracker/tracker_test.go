@@ -45,6 +45,7 @@ func TestSavesAreFollowedWithoutAHistory(t *testing.T) {
 			"net0: virtio=" + mac + "\nsmbios1: uuid=" + uuid + "\nvmgenid: " + uuid, false},
 		{"an address that was copied", []string{">net0: virtio=" + mac, "net0: virtio=" + mac, "net0: virtio"}, "net0: virtio", false},
 		{"a repeated save", []string{"scsi0: A\nscsi1: B", "scsi0: A", "scsi0: A", "scsi0: A"}, "scsi0: A\nunused0: B", false},
+		{"a corrected key", []string{"scsi0: A", "scis0: A", "scsi0: A\nunused0: A"}, "scsi0: A", false},
 		{"a typing error", []string{"scsi0: one:100/vm-100-disk-7.raw", "scsi0: A"}, "scsi0: A", false},
 		{"another spelling", []string{"scsi0: A", "scsi0: two:100/vm-100-disk-0.raw"}, "scsi0: two:100/vm-100-disk-0.raw", false},
 		{"a disk that is given away", []string{"scsi0: A\nscsi1: B", "scsi0: A", ">scsi1: B", "scsi0: A"}, "scsi0: A", false},
