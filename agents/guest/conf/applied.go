@@ -25,7 +25,11 @@ func (e HotplugErrors) Error() string {
 
 // AwaitApplied waits until the agent of a running guest has tried the last change of its
 // configuration, and returns HotplugErrors for those of the keys that have failed.
+// During a post-start hookscript, which may be the caller, the change stays pending until that has ended.
 func (f Files) AwaitApplied(ctx context.Context, vmid uint32, keys []string) error {
+	if guestkit.PostStart.IsAwaited(f.Said(vmid)) {
+		return nil
+	}
 	f.CatchUp(ctx, vmid)
 	text, err := f.Read(ctx, f.CurrentPath(vmid))
 	said := f.Said(vmid)
@@ -33,7 +37,7 @@ func (f Files) AwaitApplied(ctx context.Context, vmid uint32, keys []string) err
 	case err != nil || said.State == "":
 		return err
 	case !said.IsOf(text) && time.Since(said.Time) > catchUpWait: // else a later change has come between
-		return fmt.Errorf("the change was saved, but the agent of %s %d has not processed it within %s", guestkit.Noun(f.Kind), vmid, catchUpWait)
+		return fmt.Errorf("the change was saved, but the agent of %s %d has not processed it within %s%s", guestkit.Noun(f.Kind), vmid, catchUpWait, f.hookNote(vmid))
 	}
 	return f.HotplugErrors(vmid, keys)
 }
