@@ -311,6 +311,31 @@ func (b Backups) one(ctx context.Context, o options, g layout.Guest, params map[
 	return err
 }
 
+// chooseMode adapts the mode to the guest. One that would not start again is backed up while it runs.
+func (b Backups) chooseMode(ctx context.Context, o *options, j job.Job, kind Kind, c *guest.Config) error {
+	running, err := j.Running(ctx, j.VMID)
+	if err != nil {
+		return err
+	}
+	if !running {
+		o.guest.mode = "stop"
+		return nil
+	}
+	if o.Mode == "stop" {
+		if b.managedByHA(j) {
+			return errors.New("cannot execute a backup with stop mode on a HA managed and enabled service: use snapshot mode or disable the service")
+		}
+		if why := j.WhyNoRestart(ctx); why != "" {
+			j.Log.Warnf("using the mode snapshot instead of stop, because %s would not start again: %s", j.Name(), why)
+			o.Mode, o.guest.mode = "snapshot", "snapshot"
+		}
+	}
+	if o.Mode == "snapshot" && kind.CanSnapshot != nil && !kind.CanSnapshot(ctx, j, c) {
+		o.guest.mode = "suspend"
+	}
+	return nil
+}
+
 // backUp makes the backup where the run has its backups go.
 func (b Backups) backUp(ctx context.Context, o options, j job.Job, kind Kind, began time.Time) error {
 	c, err := j.Load(ctx, j.VMID)
@@ -319,16 +344,8 @@ func (b Backups) backUp(ctx context.Context, o options, j job.Job, kind Kind, be
 	}
 	o.report.row()["name"] = guestName(j, c)
 	o.guest.env = append(o.guest.env, "HOSTNAME="+guestName(j, c))
-	running, err := j.Running(ctx, j.VMID)
-	switch {
-	case err != nil:
+	if err := b.chooseMode(ctx, &o, j, kind, c); err != nil {
 		return err
-	case !running:
-		o.guest.mode = "stop"
-	case o.Mode == "stop" && b.managedByHA(j):
-		return errors.New("cannot execute a backup with stop mode on a HA managed and enabled service: use snapshot mode or disable the service")
-	case o.Mode == "snapshot" && kind.CanSnapshot != nil && !kind.CanSnapshot(ctx, j, c):
-		o.guest.mode = "suspend"
 	}
 	j.LockWait = power.StartTimeout // the guest's agent has the lock while it starts it
 	if o.series, err = series.ForNewBackup(ctx, b.Tree, j.VMID); err != nil {

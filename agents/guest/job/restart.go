@@ -4,9 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 	"time"
 
+	"etcpve/agents/guest/edit"
 	"etcpve/agents/guest/power"
+	"etcpve/agents/kit/guests/inventory"
 )
 
 // ownWriteKey is where a task notes its last write of "stopped", as power.LastWrite returns it. A "stopped" of
@@ -87,8 +91,29 @@ func (j Job) RestorePower(ctx context.Context, s power.State) error {
 	})
 }
 
+// WhyNoRestart returns what the agent of a running guest knows that its next start would lack, or "".
+func (j Job) WhyNoRestart(ctx context.Context) string {
+	c, e1 := j.Load(ctx, j.VMID)
+	record, e2 := inventory.Load(j.Tree, j.VMID)
+	if e1 != nil || e2 != nil { // the task's next step reports that
+		return ""
+	}
+	j.CatchUp(ctx, j.VMID)
+	var reasons []string
+	for _, p := range j.Said(j.VMID).Pending {
+		isFailedResize := record.Failure.Concerns(c) && strings.HasSuffix(p.Reason, record.Failure.Reason) && len(VolumeRequests(j.Kind, c.Main)) == 0
+		if p.Key == edit.NextStart && !isFailedResize && !strings.HasPrefix(p.Reason, "lock: ") {
+			reasons = append(reasons, p.Reason)
+		}
+	}
+	return strings.Join(reasons, "; ")
+}
+
 // Reboot calls shutDown, which has to use ShutDownToRestart, and then start.
 func (j Job) Reboot(ctx context.Context, shutDown, start func() error) error {
+	if why := j.WhyNoRestart(ctx); why != "" {
+		return fmt.Errorf("%s is not rebooted, because it would not start again: %s", j.Name(), why)
+	}
 	if err := j.Keep(BegunKey, "1"); err != nil {
 		return err
 	}

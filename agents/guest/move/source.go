@@ -43,6 +43,8 @@ type Move struct {
 	ended  chan error // of the other node's task
 	moved  map[string]string
 	bases  map[string]string // by volume, the last snapshot that the other node has
+
+	followsFile bool // somebody has moved the guest's file to the target
 }
 
 // migrate sends the guest to another node.
@@ -73,9 +75,14 @@ func (j transfer) migrate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := j.send(ctx, p); err != nil {
+	m := &Move{transfer: j, Plan: p, moved: map[string]string{}, bases: map[string]string{}, followsFile: j.CurrentPath(j.VMID) != j.Path(j.VMID)}
+	if err := m.send(ctx); err != nil {
 		return fmt.Errorf("migration aborted: %w", err)
 	}
+	if err := m.awaitStart(ctx); err != nil {
+		return err
+	}
+	m.awaitResume(ctx)
 	j.Log.Printf("migration finished successfully (duration %s)", time.Since(began).Round(time.Second))
 	return nil
 }
@@ -97,8 +104,7 @@ func (j transfer) listDetached(ctx context.Context) error {
 var errHungUp = errors.New("the migration is over")
 
 // send does what can fail, and undoes it.
-func (j transfer) send(ctx context.Context, p *Plan) error {
-	m := &Move{transfer: j, Plan: p, moved: map[string]string{}, bases: map[string]string{}}
+func (m *Move) send(ctx context.Context) error {
 	work, cancel := context.WithCancelCause(ctx)
 	asked, withdraw := context.WithCancel(context.WithoutCancel(ctx))
 	defer withdraw()
@@ -122,12 +128,10 @@ func (j transfer) send(ctx context.Context, p *Plan) error {
 	if err != nil {
 		err = m.explainFailure(err)
 		m.abort(context.WithoutCancel(ctx), withdraw)
-		return errors.Join(err, j.persist(context.WithoutCancel(ctx)))
+		return errors.Join(err, m.persist(context.WithoutCancel(ctx)))
 	}
 	cancel(nil)
 	m.await(ctx, abortWait)
-	m.awaitStart(ctx)
-	m.awaitResume(ctx)
 	return nil
 }
 
