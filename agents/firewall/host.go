@@ -47,13 +47,14 @@ func (b *builder) hostIn() {
 	b.filters(&c)
 	c.add(p.accept, protocol("igmp"))
 	b.neighbours(&c, p.accept, option(b.in.Host, "ndp", "1"), neighbourTypes)
-	b.openings(&c, p.accept, p.way, true)
+	b.openings(&c, p.accept, p.way, Opening.isBeforeRules)
 	b.joining(&c)
 	b.hostVNets(&c, p, func(name string) Condition { return inInterface(name) })
+	b.skipCatchAlls(&c, p)
 	b.hostRules(&c, p)
 	p.management(&c)
 	b.corosync(&c, p.accept, source, dest)
-	b.openings(&c, p.accept, p.way, false)
+	b.openings(&c, p.accept, p.way, Opening.isAfterRules)
 	b.policy(&c, p, policyOf(b.in.Cluster, "policy_in"))
 	b.chains[p.chain] = c
 }
@@ -67,12 +68,13 @@ func (b *builder) hostOut() {
 	b.clusterServices(&c, p.accept, dest, source)
 	c.add(p.accept, protocol("igmp"))
 	b.neighbours(&c, p.accept, option(b.in.Host, "ndp", "1"), neighbourTypes)
-	b.openings(&c, p.accept, p.way, true)
+	b.openings(&c, p.accept, p.way, Opening.isBeforeRules)
 	b.hostVNets(&c, p, func(name string) Condition { return outInterface(name) })
+	b.skipCatchAlls(&c, p)
 	b.hostRules(&c, p)
 	p.management(&c)
 	b.corosync(&c, p.accept, dest, source)
-	b.openings(&c, p.accept, p.way, false)
+	b.openings(&c, p.accept, p.way, Opening.isAfterRules)
 	b.policy(&c, p, policyOf(b.in.Cluster, "policy_out"))
 	b.chains[p.chain] = c
 }

@@ -72,7 +72,8 @@ type Node struct {
 type Ring struct {
 	Own     netip.Addr
 	Peers   []netip.Addr
-	Witness netip.Addr // the quorum device, if it is one of the peers
+	Witness netip.Addr            // the quorum device, if it is one of the peers
+	Names   map[netip.Addr]string // of the peers
 }
 
 // A Service is a port, or a range of them.

@@ -81,7 +81,15 @@ type Opening struct {
 
 	// BeforeRules is set for what the nodes need of each other, which no rule may close.
 	BeforeRules bool
+
+	// SkipsCatchAll is set for what the SDN needs, which only a rule with a selector closes. With
+	// Members, that holds only for the nodes in ZoneNodes, unless it is empty.
+	SkipsCatchAll bool
+	ZoneNodes     string // separated by spaces
 }
+
+func (o Opening) isBeforeRules() bool { return o.BeforeRules }
+func (o Opening) isAfterRules() bool  { return !o.BeforeRules }
 
 // Ports and protocols of the SDN.
 const (
@@ -112,7 +120,7 @@ func SDNOpenings(c *sdn.Config, node string) (all []Opening) {
 			between(peersOf(c, controller.Peers, controller.Fabric), "udp", cmp.Or(z.VXLANPort, vxlanPort))
 		} else if z.Type == "vxlan" && len(z.Peers) == 0 && z.Fabric == "" {
 			port := cmp.Or(z.VXLANPort, vxlanPort)
-			if o := (Opening{Members: true, Protocol: "udp", Port: port, PeerPort: port}); !slices.Contains(all, o) {
+			if o := (Opening{Members: true, ZoneNodes: strings.Join(z.Nodes, " "), Protocol: "udp", Port: port, PeerPort: port}); !slices.Contains(all, o) {
 				all = append(all, o)
 			}
 		} else if z.Type == "vxlan" {
@@ -134,6 +142,9 @@ func SDNOpenings(c *sdn.Config, node string) (all []Opening) {
 				}
 			}
 		}
+	}
+	for i := range all {
+		all[i].SkipsCatchAll = true
 	}
 	return all
 }
@@ -193,9 +204,11 @@ func (n Node) openingsByPeer() (all []Opening) {
 		}
 		for _, ring := range n.Rings {
 			for _, peer := range ring.Peers {
-				if !o.BeforeRules || peer != ring.Witness {
-					o.Peer = single(peer)
-					all = append(all, o)
+				one, isNode := o, peer != ring.Witness
+				isInZone := o.ZoneNodes == "" || slices.Contains(strings.Fields(o.ZoneNodes), ring.Names[peer])
+				one.Peer, one.SkipsCatchAll = single(peer), o.SkipsCatchAll && isNode && isInZone
+				if isNode || !o.BeforeRules {
+					all = append(all, one)
 				}
 			}
 		}
@@ -203,8 +216,8 @@ func (n Node) openingsByPeer() (all []Opening) {
 	return all
 }
 
-// openings lets the services pass on the way "in" or "out" that come before the rules, or those that come after them.
-func (b *builder) openings(c *Chain, pass Target, way string, beforeRules bool) {
+// openings sends the packets of the selected services, on the way "in" or "out", to a target.
+func (b *builder) openings(c *Chain, pass Target, way string, isSelected func(Opening) bool) {
 	for _, o := range b.in.Node.openingsByPeer() {
 		peer, own, port, on := source, dest, o.Port, Condition(inInterface(o.Interface))
 		if way == "out" {
@@ -212,7 +225,7 @@ func (b *builder) openings(c *Chain, pass Target, way string, beforeRules bool) 
 		}
 		otherFamily := o.Family != 0 && o.Family != b.family || o.Peer.IsValid() && !b.speaks(o.Peer.Addr()) || o.Own.IsValid() && !b.speaks(o.Own)
 		onlyAnswers := port == 0 && o.Port != 0
-		if otherFamily || onlyAnswers || o.BeforeRules != beforeRules {
+		if otherFamily || onlyAnswers || !isSelected(o) {
 			continue
 		}
 		var conditions []Condition

@@ -48,7 +48,7 @@ func (b *builder) hostVNets(host *Chain, p passage, on func(name string) Conditi
 		return
 	}
 	p.management(&c)
-	b.openings(&c, giveWay, p.way, false)
+	b.openings(&c, giveWay, p.way, Opening.isAfterRules)
 	name := "PVEFW-VNETS" + ending[p.way]
 	b.chains[name] = append(c, jumps...)
 	host.add(jump(name))

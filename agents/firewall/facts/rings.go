@@ -65,10 +65,10 @@ func (c Cluster) Rings(node string, resolve Resolver) (rings []firewall.Ring) {
 		if !ok {
 			continue
 		}
-		ring := firewall.Ring{Own: own}
+		ring := firewall.Ring{Own: own, Names: map[netip.Addr]string{}}
 		for _, name := range slices.Sorted(maps.Keys(c.Members)) {
 			if peer, ok := address(c.Members[name][link], resolve); ok && name != node {
-				ring.Peers = append(ring.Peers, peer)
+				ring.Peers, ring.Names[peer] = append(ring.Peers, peer), name
 				if name == c.witness {
 					ring.Witness = peer
 				}

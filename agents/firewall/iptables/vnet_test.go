@@ -4,15 +4,12 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"testing"
 
 	"etcpve/agents/firewall"
-	"etcpve/agents/firewall/facts"
 	"etcpve/agents/firewall/firewalltest"
 	"etcpve/agents/kit/host"
 	fw "etcpve/cfs/format/firewall"
-	"etcpve/cfs/layout/pvefs"
 )
 
 // vnetTree has a VNet with DHCP, on which the guests 100 and 101 have an address.
@@ -45,22 +42,9 @@ func TestAVNetFiltersBridgedRoutedAndLocalPackets(t *testing.T) {
 		return
 	}
 	at := buildVNet(t)
-	reader := facts.Reader{Tree: pvefs.At(t.TempDir()), Node: "n1"}
-	for path, text := range vnetTree {
-		path = reader.Tree.Path(path)
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	found, err := reader.Read()
-	if err != nil {
-		t.Fatal(err)
-	}
-	rules, problems := firewall.Compile(found.Input)
-	if got, want := fmt.Sprint(len(problems), len(found.Input.Node.Openings)), "2 7"; got != want {
+	in := readTree(t, vnetTree)
+	rules, problems := firewall.Compile(in)
+	if got, want := fmt.Sprint(len(problems), len(in.Node.Openings)), "2 7"; got != want {
 		t.Errorf("got %s problems and openings, want %s: %v", got, want, problems)
 	}
 	driver := &Driver{Runner: host.System{}}
