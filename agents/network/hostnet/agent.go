@@ -114,6 +114,8 @@ type Wanted struct {
 	Names    []byte // of nic-names; nil if there is none, which keeps the pinned names
 	Timeout  time.Duration
 	IsManual bool
+
+	others reach.OtherMembers // nil if they are unknown
 }
 
 func (w Wanted) isManaged() bool { return !interfaces.IsEmpty(string(w.Content)) }
@@ -156,7 +158,11 @@ func (n Node) wanted(v *view.View) (w Wanted, err error) {
 }
 
 // Desired reads the node's files.
-func (a *Agent) Desired(v *view.View, _ string) (Wanted, error) { return a.wanted(v) }
+func (a *Agent) Desired(v *view.View, _ string) (Wanted, error) {
+	w, err := a.wanted(v)
+	w.others, _ = reach.ReadOtherMembers(v, a.Name) // the stored ones stay in force
+	return w, err
+}
 
 // Seen is the state of the machine.
 type Seen struct {
@@ -202,7 +208,7 @@ func (a *Agent) Observe(ctx context.Context, _ string, w Wanted) (s Seen, err er
 		return s, err
 	}
 	if s.warnings = t.warnings; due.is(s.Good) {
-		s.warnings = slices.Concat(s.warnings, a.checkFilter(ctx, due.Text, t), natWithoutForwarding(t.config.Links), reach.MTUWarnings(ctx, a.ReachOptions()))
+		s.warnings = slices.Concat(s.warnings, a.checkFilter(ctx, due.Text, t), a.flushedRules(ctx, t.engine), natWithoutForwarding(t.config.Links), reach.MTUWarnings(ctx, a.ReachOptions()))
 	}
 	s.planned, err = t.engine.Plan(ctx, t.config)
 	return s, err
@@ -316,8 +322,12 @@ func (n Node) repair(ctx context.Context, s *state) error {
 	if err := n.takeOverFromIfupdown(ctx, s, *s.Good); err != nil {
 		return err
 	}
+	policy, err := n.readAddressPolicy(ctx, s.Good)
+	if err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(ctx, undoTimeout)
 	defer cancel()
-	s.Problems, err = t.set(ctx, n.Log)
+	s.Problems, err = n.setConfirmed(ctx, t, policy)
 	return errors.Join(err, n.install(s, *s.Good), n.save(s), joined(s.Problems))
 }

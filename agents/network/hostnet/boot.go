@@ -1,10 +1,13 @@
 package hostnet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"path/filepath"
+	"slices"
 
+	"etcpve/agents/network/links"
 	"etcpve/cfs/format/interfaces"
 )
 
@@ -38,24 +41,58 @@ func (n Node) bootWith(ctx context.Context, s *state) error {
 	if err != nil {
 		n.Log.Warn("cannot read the local file", "err", err)
 	}
-	v := s.withPins(local)
-	if s.Good != nil {
-		if s.Good.Sources == nil {
-			v.Sources = nil
-		}
-		if !s.hasDrift(local) || n.prefersGood(s, v) {
-			v = *s.Good
-		}
+	edited := s.withPins(local)
+	if s.Good != nil && s.Good.Sources == nil {
+		edited.Sources = nil
 	}
+	good := cmp.Or(s.Good, &edited)
+	policy, err := n.newAddressPolicy(ctx, n.loadAddresses(), good)
+	if err != nil {
+		return err
+	}
+	if !s.hasDrift(local) {
+		return n.bootConfirmed(ctx, s, *good, policy)
+	}
+	t, err := n.targetOf(edited)
+	if err != nil {
+		return err
+	}
+	refusal := policy.refusal(t)
+	if refusal == "" && n.prefersGood(s, edited) {
+		return n.bootConfirmed(ctx, s, *good, policy)
+	}
+	marked := n.markConfigured(edited, &interfaces.File{}) // so that ifupdown does not apply a refused edit either
+	if refusal == "" {
+		t.engine.Probed = policy.probed(t)
+		s.Problems, err = t.set(ctx, n.Log, t.engine.Set)
+		inUse, isInUse := errors.AsType[*links.AddressInUseError](err)
+		if !isInUse {
+			n.logWarnings(t.warnings, s.Problems)
+			return errors.Join(marked, err)
+		}
+		refusal = inUse.Error()
+	}
+	refusal = "the node has booted without the edit of " + s.editedFile(local) + ": " + refusal
+	n.Log.Warn(refusal)
+	err = n.bootConfirmed(ctx, s, *good, policy)
+	s.Problems = append(s.Problems, refusal)
+	return errors.Join(marked, err)
+}
+
+func (n Node) bootConfirmed(ctx context.Context, s *state, v Version, policy addressPolicy) error {
 	t, err := n.targetOf(v)
 	if err != nil {
 		return err
 	}
-	s.Problems, err = t.set(ctx, n.Log)
-	for _, text := range append(t.warnings, s.Problems...) {
+	s.Problems, err = n.setConfirmed(ctx, t, policy)
+	n.logWarnings(t.warnings, s.Problems)
+	return errors.Join(err, n.markConfigured(v, &interfaces.File{}))
+}
+
+func (n Node) logWarnings(lists ...[]string) {
+	for _, text := range slices.Concat(lists...) {
 		n.Log.Warn(text)
 	}
-	return errors.Join(err, n.markConfigured(v, &interfaces.File{}))
 }
 
 // prefersGood reports whether the boot passes over an edit of the local file. It takes what 'pvenode

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"etcpve/agents/kit/host"
+	"etcpve/agents/network/links"
 	"etcpve/agents/network/links/spec"
 	"etcpve/cfs/format/lazyregexp"
 )
@@ -84,6 +85,15 @@ func rulesForPorts(ctx context.Context, links map[string]*spec.Link) (warnings [
 		if counts.Of(name) > counts.Of(master.Name) {
 			warnings = append(warnings, fmt.Sprintf("%s: the packet filter has rules for this port, which match nothing; name %s in them", name, master.Name))
 		}
+	}
+	return warnings
+}
+
+// flushedRules returns a warning for each rule of the file that the kernel has lost.
+func (n Node) flushedRules(ctx context.Context, engine *links.Engine) (warnings []string) {
+	missing, _ := engine.MissingRules(ctx) // the plan reports a record that cannot be read
+	for _, rule := range missing {
+		warnings = append(warnings, rule.String()+": the kernel has lost this rule; 'pvesh set /nodes/"+n.Name+"/network' restores it")
 	}
 	return warnings
 }

@@ -289,7 +289,7 @@ func TestSourcedFilesAreAppliedAndBoot(t *testing.T) {
 func TestAVersionThatWouldNotBootIsNotConfirmed(t *testing.T) {
 	m := newMachine(t)
 	m.onDebian()
-	m.sh("ip link add eth1 type veth peer name vethother")
+	m.sh("ip link add eth1 type veth peer name vethother; ip link set vethother up")
 	const spare = "auto eth1\niface eth1\n\taddress 10.1.0.1/24\n"
 	for text, want := range map[string]string{
 		"auto vmbr0\niface vmbr0\n\taddress 10.9.0.1/24\n":  "it would leave the node without an address: eth0 has one now",

@@ -116,9 +116,9 @@ func (n Node) targetOf(v Version) (target, error) {
 	return t, nil
 }
 
-// set brings the kernel to the target, and returns what could not be applied.
-func (t target) set(ctx context.Context, log *slog.Logger) (problems []string, err error) {
-	result, err := t.engine.Set(ctx, t.config)
+// set brings the kernel to the target with a method of its engine, and returns what could not be applied.
+func (t target) set(ctx context.Context, log *slog.Logger, method func(context.Context, links.Config) (links.Result, error)) (problems []string, err error) {
+	result, err := method(ctx, t.config)
 	for _, step := range result.Steps {
 		log.Debug("network changed", "step", step.String())
 	}

@@ -93,7 +93,7 @@ func (n Node) Reload(ctx context.Context, logf func(format string, a ...any)) er
 	if err != nil {
 		return err
 	}
-	saved, err := n.Save(n.LocalFile(), text)
+	saved, err := n.Save(ctx, n.LocalFile(), text)
 	if err != nil {
 		return err
 	}

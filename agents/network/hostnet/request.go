@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
+	"etcpve/agents/network/links/spec"
 	"etcpve/agents/network/reach"
 	"etcpve/cfs/format/interfaces"
 	"etcpve/cfs/format/view"
@@ -33,7 +35,7 @@ func (n Node) Current() (string, error) {
 
 // Save checks a text from the machine or the API and saves it in the tree, completed by
 // WithMissingStanzas. Origin names it in errors.
-func (n Node) Save(origin, text string) (saved string, err error) {
+func (n Node) Save(ctx context.Context, origin, text string) (saved string, err error) {
 	all, err := ListLinks()
 	if err != nil {
 		return "", err
@@ -42,21 +44,23 @@ func (n Node) Save(origin, text string) (saved string, err error) {
 	if err := Check(origin, text); err != nil || n.isSaved(text) {
 		return text, err
 	}
-	if err := n.checkKeepsAddress(text); err != nil {
+	if err := n.checkAddresses(ctx, text); err != nil {
 		return text, err
 	}
 	return text, pvefs.Explain(n.Tree.Save(n.Path(), []byte(text)))
 }
 
-// checkKeepsAddress refuses a text that the agent would refuse because it leaves the node no address.
-func (n Node) checkKeepsAddress(text string) error {
+// checkAddresses refuses a text that the agent would refuse because it gives the node another member's
+// address, or leaves it none.
+func (n Node) checkAddresses(ctx context.Context, text string) error {
 	s, e1 := n.load()
 	former, e2 := n.formerBoot(&s)
 	next, e3 := n.targetOf(s.withPins(Version{Text: text, Sources: n.sourcesOf(text)}))
-	if err := errors.Join(e1, e2, e3); err != nil {
+	policy, e4 := n.readAddressPolicy(ctx, s.Good)
+	if err := errors.Join(e1, e2, e3, e4); err != nil {
 		return err
 	}
-	if reason := whyNoAddress(former, next.atBoot()); reason != "" {
+	if reason := cmp.Or(policy.refusal(next), whyNoAddress(former, next.atBoot())); reason != "" {
 		return errors.New("the network change is refused: " + reason)
 	}
 	return nil
@@ -73,7 +77,7 @@ func (n Node) Adopt(ctx context.Context) error {
 	if s, err := n.load(); err != nil {
 		return err
 	} else if s.Good == nil || !s.wrote(local) || !n.isSaved(s.Good.Text) {
-		_, err = n.Save(n.LocalFile(), local.Text)
+		_, err = n.Save(ctx, n.LocalFile(), local.Text)
 		return err
 	}
 	w, err := n.wanted(view.Of(n.Tree))
@@ -165,6 +169,7 @@ func (n Node) followTrial(ctx context.Context, isOwn bool, logf func(format stri
 
 // AllowCommandsAgain has the next apply run the commands of a local file that was edited since the
 // boot, as ifreload would. It matters only before the first apply, when nothing tells which have run.
+// A rule of iptables that the kernel has is not added again.
 func (n Node) AllowCommandsAgain(ctx context.Context) error {
 	info, err := os.Stat(n.LocalFile())
 	if err != nil || time.Since(info.ModTime()) > reach.SinceBoot() {
@@ -180,7 +185,7 @@ func (n Node) AllowCommandsAgain(ctx context.Context) error {
 			return err
 		}
 		for _, l := range t.config.Links {
-			l.Commands = nil
+			l.Commands = slices.DeleteFunc(l.Commands, func(c spec.Command) bool { return !t.engine.HasRule(ctx, l.Name, c) })
 		}
 		return t.engine.Adopt(ctx, t.config)
 	})

@@ -23,26 +23,29 @@ func (n Node) begin(ctx context.Context, s *state, v Version, w Wanted) error {
 	v.Sources = n.sourcesOf(v.Text)
 	t, e1 := n.targetOf(v)
 	former, e2 := n.formerBoot(s)
-	if err := errors.Join(e1, e2); err != nil {
+	policy, e3 := n.readAddressPolicy(ctx, s.Good)
+	if err := errors.Join(e1, e2, e3); err != nil {
 		return err
 	}
-	if reason := whyNoAddress(former, t.atBoot()); reason != "" {
+	if reason := cmp.Or(policy.refusal(t), whyNoAddress(former, t.atBoot())); reason != "" {
 		return n.reject(s, v, reason)
 	}
 	if err := n.takeOverFromIfupdown(ctx, s, v); err != nil {
 		return err
 	}
-	planned, err := t.engine.Plan(ctx, t.config)
+	planned, e1 := t.engine.Plan(ctx, t.config)
+	missing, e2 := t.engine.MissingRules(ctx)
+	err := errors.Join(e1, e2)
 	if err != nil {
 		return err
 	}
-	if len(planned.Steps) == 0 {
+	if len(planned.Steps)+len(missing) == 0 {
 		if reason, err := n.whyNoBoot(former, t.atBoot()); err != nil {
 			return err
 		} else if reason != "" {
 			return n.reject(s, v, strings.Join(append([]string{reason}, problemsOf(planned)...), "; "))
 		}
-		if s.Problems, err = t.set(ctx, n.Log); err != nil { // records what the file now owns
+		if s.Problems, err = t.set(ctx, n.Log, t.engine.Set); err != nil { // records what the file now owns
 			return err
 		}
 		return n.accept(s, v)
@@ -54,7 +57,7 @@ func (n Node) begin(ctx context.Context, s *state, v Version, w Wanted) error {
 	if next.Snapshot, err = t.engine.Snapshot(ctx, t.config); err != nil {
 		return err
 	}
-	if len(next.Snapshot.NotUndone(t.config)) > 0 {
+	if len(next.Snapshot.NotUndone(t.config))+len(missing) > 0 {
 		next.Filter = saveFilter(ctx)
 	}
 	s.Trial, s.Problems = next, nil
@@ -78,12 +81,21 @@ func (n Node) reject(s *state, v Version, reason string) error {
 }
 
 // applyTrial changes the kernel. A command that hangs is ended at the deadline.
-func (n Node) applyTrial(ctx context.Context, s *state, t target) (err error) {
+func (n Node) applyTrial(ctx context.Context, s *state, t target) error {
+	policy, err := n.readAddressPolicy(ctx, s.Good)
+	if err != nil {
+		return err
+	}
+	t.engine.Probed = policy.probed(t)
 	limited, cancel := context.WithTimeout(ctx, s.Trial.Remaining())
 	defer cancel()
-	if s.Problems, err = t.set(limited, n.Log); ctx.Err() != nil {
+	s.Problems, err = t.set(limited, n.Log, t.engine.SetAndRestoreRules)
+	switch inUse, isInUse := errors.AsType[*links.AddressInUseError](err); {
+	case ctx.Err() != nil:
 		return ctx.Err() // the next agent finishes it
-	} else if err != nil || limited.Err() != nil {
+	case isInUse:
+		return n.rollBack(ctx, s, inUse.Error())
+	case cmp.Or(err, limited.Err()) != nil:
 		return n.rollBack(ctx, s, fmt.Sprintf("the change could not be applied within %d s: %v", int(s.Trial.Timeout.Seconds()), cmp.Or(err, limited.Err())))
 	}
 	former, err := n.formerBoot(s)

@@ -30,6 +30,7 @@ type applier struct {
 	failedOnce []Problem          // of down commands, which are not tried again
 	tried      map[string]error   // the outcome of steps that are tried only once in a Set
 	refused    map[string]Problem // links that could not be created
+	probed     map[string]bool    // the steps whose address has been probed
 	ovsTimeout error              // makes the remaining steps for Open vSwitch fail at once
 	hasNewLink bool               // a pre-up command has created its link, so the rest of its plan was dropped
 }
@@ -44,6 +45,9 @@ func (a *applier) apply(ctx context.Context, p plan.Plan, onlyCheck bool) (progr
 			return true, nil
 		}
 		if err := ctx.Err(); err != nil {
+			return progress, err
+		}
+		if err := a.probeAddresses(ctx, p.Steps[n:]); err != nil {
 			return progress, err
 		}
 		problem, blocked := blocker(step, lacking)
@@ -117,7 +121,8 @@ func (a *applier) attempt(ctx context.Context, step Step, onlyCheck bool) error 
 	}
 	if step.Action == plan.Run && (err == nil || !step.Command.Phase.IsUp() && ctx.Err() == nil) {
 		if err != nil {
-			a.failedOnce, err = append(a.failedOnce, explain(step, err)), nil
+			a.failOnce(explain(step, err))
+			err = nil
 		}
 		index, _ := a.conn.Index(step.Link) // 0 if it does not exist
 		a.record.Ran(step.Link, index, step.Command)
@@ -129,6 +134,12 @@ func (a *applier) attempt(ctx context.Context, step Step, onlyCheck bool) error 
 		a.afterStep(step)
 	}
 	return err
+}
+
+// failOnce notes the problem of a step that no later plan has.
+func (a *applier) failOnce(p Problem) {
+	p.Once = true
+	a.failedOnce = append(a.failedOnce, p)
 }
 
 // mayNeedItsLink reports whether a command has run before its link was created, so that it gets a
@@ -150,13 +161,23 @@ var (
 	alreadyGone  = lazyregexp.New(`(RTNETLINK answers|SIOCDELRT): No such process`)
 )
 
-// runStep runs a command. It is no failure that its route or address has been taken care of.
+// nothingToDelete matches what iptables, ebtables and ip(8) say of a rule, chain or address that does not exist.
+var nothingToDelete = lazyregexp.New(`Bad rule \(does a matching rule exist|No chain/target/match by that name|Chain '\S+' does not exist|Couldn't load target|` +
+	`rule does not exist|RULE_DELETE failed \(No such file|RTNETLINK answers: (No such file or directory|Cannot assign requested address)|(?i:address not found)`)
+
+// runStep runs a command. It is no failure that its route or address has been taken care of, or that
+// what a down command deletes is gone.
 func (a *applier) runStep(ctx context.Context, s Step) error {
+	defer a.conn.Forget()
 	err := a.runCommand(ctx, s.Link, s.Command)
-	if err != nil && (alreadyGone.MatchString(err.Error()) || s.MayBeDone && alreadyThere.MatchString(err.Error())) {
-		return nil
+	switch {
+	case err == nil, alreadyGone.MatchString(err.Error()):
+	case s.MayBeDone && alreadyThere.MatchString(err.Error()):
+	case !s.Command.Phase.IsUp() && nothingToDelete.MatchString(err.Error()):
+	default:
+		return err
 	}
-	return err
+	return nil
 }
 
 func (a *applier) take(ctx context.Context, s Step) error {
@@ -238,7 +259,7 @@ func (a *applier) changeDHCP(ctx context.Context, s Step) error {
 			if !client.IsRunning() {
 				return dhcp.ErrExited
 			}
-			a.failedOnce = append(a.failedOnce, Problem{Link: s.Link, Message: fmt.Sprintf("no DHCP server has answered within %s; the client keeps trying", leaseWait)})
+			a.failOnce(Problem{Link: s.Link, Message: fmt.Sprintf("no DHCP server has answered within %s; the client keeps trying", leaseWait)})
 			return nil
 		}
 	}
@@ -246,11 +267,10 @@ func (a *applier) changeDHCP(ctx context.Context, s Step) error {
 	return nil
 }
 
-func (a *applier) runCommand(ctx context.Context, link string, c spec.Command) error {
-	timeout := cmp.Or(a.CommandTimeout, 30*time.Second)
+func (e *Engine) runCommand(ctx context.Context, link string, c spec.Command) error {
+	timeout := cmp.Or(e.CommandTimeout, 30*time.Second)
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	defer a.conn.Forget()
 	mode := "stop"
 	if c.Phase.IsUp() {
 		mode = "start"

@@ -9,6 +9,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -53,6 +54,10 @@ type Engine struct {
 
 	// Skip, if set, returns why an interface must not be touched, or "".
 	Skip func(name string) (reason string)
+
+	// Probed are the addresses that a link gets only after it has asked its network, by ARP or NDP, whether
+	// another host has them. If one has, Set stops there with an *AddressInUseError.
+	Probed map[netip.Addr]bool
 
 	OVS            string        // the socket of Open vSwitch's database; default /run/openvswitch/db.sock
 	CommandTimeout time.Duration // of each up and down command; default 30 seconds
@@ -210,7 +215,7 @@ const maxPasses = 5
 // converge plans and applies until nothing more can be done. If final is not nil, it is what the owner
 // has afterwards, instead of c.
 func (s *session) converge(ctx context.Context, c Config, final map[string]*spec.Link) (Result, error) {
-	a := &applier{session: s, tried: map[string]error{}, refused: map[string]Problem{}}
+	a := &applier{session: s, tried: map[string]error{}, refused: map[string]Problem{}, probed: map[string]bool{}}
 	var in plan.Input
 	var p plan.Plan
 	var lasting []Problem
@@ -219,10 +224,12 @@ func (s *session) converge(ctx context.Context, c Config, final map[string]*spec
 		if in, err = s.observe(ctx, c); err != nil {
 			return Result{Steps: a.done}, err
 		}
-		in.Refused, in.Final = a.refused, final
+		if in.Refused, in.Final = a.refused, final; final == nil {
+			in.Probed = s.Probed
+		}
 		p = plan.New(in)
 		s.record, a.problems = p.Intent, nil
-		lasting = append(lasting, aboutGuests(p.Problems)...)
+		lasting = append(lasting, seenOnce(p.Problems)...)
 		if len(p.Steps) == 0 {
 			break
 		}
@@ -246,17 +253,17 @@ func (s *session) converge(ctx context.Context, c Config, final map[string]*spec
 	for _, problem := range a.problems {
 		failed[problem.Link] = true
 	}
-	err := s.store.save(s.record.Settle(p.Goal, failed, func(name string) int {
+	s.record = s.record.Settle(p.Goal, failed, func(name string) int {
 		if l := in.Kernel.Links[name]; l != nil {
 			return l.Index
 		}
 		return 0
-	}))
-	return Result{Steps: a.done, Problems: distinct(problems)}, err
+	})
+	return Result{Steps: a.done, Problems: distinct(problems)}, s.store.save(s.record)
 }
 
-// aboutGuests returns the problems that only the plan which causes them can see.
-func aboutGuests(problems []Problem) []Problem {
+// seenOnce returns the problems that only the plan which causes them can see.
+func seenOnce(problems []Problem) []Problem {
 	return slices.DeleteFunc(slices.Clone(problems), func(p Problem) bool { return !p.Once })
 }
 

@@ -107,7 +107,7 @@ func (d domain) saveInTree(ctx context.Context) (saved string, err error) {
 	if err != nil {
 		return "", err
 	}
-	if saved, err = d.Host.Save(origin, text); err != nil || !isStaged {
+	if saved, err = d.Host.Save(ctx, origin, text); err != nil || !isStaged {
 		return saved, err
 	}
 	return saved, errors.Join(statefile.Write(d.staged(), []byte(saved), host.SharedMode(d.current())), d.noteBase())

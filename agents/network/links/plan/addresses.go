@@ -150,11 +150,47 @@ func (p *planner) carryAddress(a spec.Address, from, to string) {
 	}
 }
 
-func (p *planner) addAddresses(l *spec.Link) {
+// needsProbe reports whether a link has to ask the network before it takes an address.
+func (p *planner) needsProbe(l *spec.Link, a spec.Address) bool {
+	return p.Probed[a.Prefix.Addr()] && l.Settings["dad-attempts"] != "0" && l.Kind != spec.Dummy && l.Name != "lo"
+}
+
+// cardsBelow returns the cards on which a link is built, or the link itself if it is one.
+func (p *planner) cardsBelow(name string, seen ...string) (cards []string) {
+	l, lower := orNone(p.want[name]), p.ports[name]
+	switch {
+	case slices.Contains(seen, name) || !p.exists(name):
+		return nil
+	case l.Kind == spec.Existing:
+		return []string{name}
+	case l.Kind == spec.VLAN:
+		lower = []string{l.Parent}
+	case l.Kind == spec.OVSInternal:
+		lower = []string{l.Switch()}
+	}
+	for _, next := range lower {
+		cards = append(cards, p.cardsBelow(next, append(seen, name)...)...)
+	}
+	return cards
+}
+
+// addEarlyAddresses adds the addresses of a link that may have no ports yet, and so cannot probe. It
+// stops at the first that needs a probe, because the order decides which is the primary address.
+func (p *planner) addEarlyAddresses(l *spec.Link) {
+	n := slices.IndexFunc(l.Addresses, func(a spec.Address) bool { return p.needsProbe(l, a) })
+	if n < 0 {
+		n = len(l.Addresses)
+	}
+	p.addOwnAndCarried(l, l.Addresses[:n])
+}
+
+func (p *planner) addAddresses(l *spec.Link) { p.addOwnAndCarried(l, l.Addresses) }
+
+func (p *planner) addOwnAndCarried(l *spec.Link, own []spec.Address) {
 	if p.links[l.Name] == nil {
 		return
 	}
-	for _, a := range l.Addresses {
+	for _, a := range own {
 		p.addAddress(l, a, false)
 	}
 	for _, c := range p.Intent.Carried.Addresses {
@@ -176,6 +212,9 @@ func (p *planner) addAddress(l *spec.Link, a spec.Address, optional bool) {
 		return
 	}
 	step := Step{Link: l.Name, Action: AddAddress, Detail: a.Prefix.String(), Operands: Operands{Address: a, Optional: optional, Provides: hasAddresses(l.Name, a.Family())}}
+	if !optional && p.needsProbe(l, a) {
+		step.Probe, step.Cards = true, p.cardsBelow(l.Name)
+	}
 	if p.needsVRF(l) {
 		if step.Needs = []Need{{l.Name, attached}}; have.Master != l.Master {
 			return

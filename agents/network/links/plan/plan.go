@@ -30,7 +30,8 @@ type Input struct {
 	OVS     ovs.State
 	DHCP    map[dhcp.Client]bool // that run
 
-	Refused map[string]Problem // links that the kernel has just refused to create
+	Refused map[string]Problem  // links that the kernel has just refused to create
+	Probed  map[netip.Addr]bool // addresses that a link gets only if no other host has them
 }
 
 // A Plan leads from the observed state to the desired one.
@@ -94,6 +95,9 @@ type Operands struct {
 	// MayBeDone says that the address or route which the command adds may be there: it has moved
 	// from another link, or is part of a snapshot.
 	MayBeDone bool
+
+	Probe bool     // the address is added only if no other host answers for it
+	Cards []string // through which that probe leaves the node
 
 	Optional bool   // it saves what belongs to somebody else, and may fail
 	Provides Need   // is lacking if the step fails
@@ -180,6 +184,7 @@ func New(in Input) Plan {
 		p.buildLinks()
 		p.attachBuiltPorts()
 		p.eachWanted(p.finishLink)
+		p.eachWanted(p.addAddresses)
 		p.addWantedRoutes()
 		p.startLinks()
 	}
@@ -187,7 +192,7 @@ func New(in Input) Plan {
 	p.buildLinks()
 	p.attachPorts()
 	p.eachWanted(p.finishLink)
-	p.eachWanted(p.addAddresses) // those that a link lost by leaving a bond or a VRF
+	p.eachWanted(p.addAddresses) // those that need a probe, and those that a link lost by leaving a bond or a VRF
 	p.returnGuests()
 	p.syncRoutes()
 	p.deleteAddresses()
@@ -220,7 +225,7 @@ func (p *planner) buildLinks() {
 		}
 	}
 	p.Built = append(p.Built, len(p.Steps))
-	p.eachWanted(p.addAddresses)
+	p.eachWanted(p.addEarlyAddresses)
 }
 
 // startLinks starts DHCP and runs the up commands of the links that no earlier stage has.

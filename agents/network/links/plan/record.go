@@ -75,6 +75,11 @@ func (r *Record) Ran(link string, index int, c spec.Command) {
 	}
 }
 
+// Forget has the next plan run an up command of a link again.
+func (r *Record) Forget(link string, c spec.Command) {
+	r.History[link].Done = withoutEach(r.History[link].Done, []spec.Command{c})
+}
+
 // withoutEach returns list without one occurrence of each of others.
 func withoutEach(list, others []spec.Command) []spec.Command {
 	list = slices.Clone(list)
@@ -211,7 +216,7 @@ func (p *planner) nextHistory(name string, h History) *History {
 	switch {
 	case h.Index == 0 && len(h.Done) == 0:
 	case want == nil || replaced:
-		inverses, _ := spec.Undo(withoutEach(h.Done, orNone(want).Commands), downs)
+		inverses, _ := spec.Undo(h.Done, downs) // also the rules that the new link adds again
 		h = History{Due: slices.Concat(h.Due, downs, inverses)}
 	default:
 		if vanished := withoutEach(h.Done, want.Commands); len(vanished) > 0 {

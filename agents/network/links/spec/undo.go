@@ -9,8 +9,17 @@ import (
 	"etcpve/cfs/format/lazyregexp"
 )
 
+// filterProgram matches iptables or one of its relatives, with the options that come before its command.
+const filterProgram = `^((?:\S*/)?(?:ip6?|eb|arp)tables(?:-legacy|-nft)?(?:\s+(?:(?:-w|--wait)(?:\s+\d+)?|(?:-t|--table)\s+\w+))*)`
+
+// addsChain matches a command that does nothing but create one chain of the packet filter.
+var addsChain = lazyregexp.New(filterProgram + ` (?:-N|--new-chain) ([\w.-]+(?: -t \w+)?)$`)
+
+// withoutMeaning matches the options of such a program that do not say where a rule goes.
+var withoutMeaning = lazyregexp.New(` (-w|--wait)( \d+)?| -t filter`)
+
 // addsFilterRule matches a command that does nothing but append or insert one rule of the packet filter.
-var addsFilterRule = lazyregexp.New("^((?:\\S*/)?(?:ip6?|eb|arp)tables(?:-legacy|-nft)?(?:\\s+(?:-w|-t\\s+\\w+))*)\\s+(-A|-I|--append|--insert)\\s+(\\S+)(?:\\s+\\d+)?(\\s+[-!][^;&|<>`()]*)$")
+var addsFilterRule = lazyregexp.New(filterProgram + "\\s+(-A|-I|--append|--insert)\\s+(\\S+)(?:\\s+\\d+)?(\\s+[-!][^;&|<>`()]*)$")
 
 // checksFirst matches the beginning of "iptables -C RULE || iptables -A RULE".
 var checksFirst = lazyregexp.New(`^\S*tables\S* [^;|]*(-C|--check) [^;|]*\|\| `)
@@ -48,8 +57,22 @@ func Reorder(c Command) (sequence string, again Command) {
 		move = withoutCheck(c) + " && " + r.command("-D")
 	}
 	c.Phase, c.Text = PostDown, "! "+r.command("-C")+" || { "+move+"; }"
-	program := strings.NewReplacer(" -w", "", " -t filter", "").Replace(path.Base(r.program))
+	program := withoutMeaning.ReplaceAllString(strings.ReplaceAll(path.Base(r.program), "--table", "-t"), "")
 	return fmt.Sprint(program, " ", r.chain, " ", r.isAppended), c
+}
+
+// TestMissing returns a command that succeeds if the kernel certainly lacks the rule or chain that c
+// adds. Only iptables and ip6tables can be asked for that.
+func TestMissing(c Command) (test Command, ok bool) {
+	var query string
+	if r, isRule := parseFilterRule(c); isRule {
+		query = r.command("-C")
+	} else if m := addsChain.FindStringSubmatch(plainText(c)); m != nil {
+		query = m[1] + " -S " + m[2]
+	}
+	// The status is 2 if the chain to which a rule jumps is gone too, and higher if the rules cannot be read.
+	c.Text = query + "\ncase $? in 1|2) true ;; *) false ;; esac"
+	return c, c.Phase.IsUp() && strings.HasPrefix(programOf(query), "ip")
 }
 
 // Undo returns the commands that take back up commands that have left the file or are rolled back,
@@ -82,9 +105,13 @@ func Undo(ups, downs []Command) (inverses, left []Command) {
 	return inverses, left
 }
 
-// plainText returns a command with single spaces, and without "|| true" at its end.
+// shellWord matches a word of a command, in which quotes may hold spaces.
+var shellWord = lazyregexp.New(`(?:"[^"]*"|'[^']*'|\S)+`)
+
+// plainText returns a command with single spaces between its words, and without the endings that hide a failure.
 func plainText(c Command) string {
-	return strings.TrimSuffix(strings.Join(strings.Fields(c.Text), " "), " || true")
+	text := strings.Join(shellWord.FindAllString(c.Text, -1), " ")
+	return strings.TrimSuffix(strings.TrimSuffix(text, " || true"), " 2>/dev/null")
 }
 
 func programOf(command string) string {

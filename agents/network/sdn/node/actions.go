@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -108,10 +109,10 @@ func (a *Agent) linksAction(o Observed) Action {
 	if len(steps) > 0 {
 		step.Reason = strings.Join(steps, "; ")
 	}
-	return Action{Step: step, digest: digest, do: func(ctx context.Context) error { return a.setLinks(ctx, o.Result) }}
+	return Action{Step: step, digest: digest, do: func(ctx context.Context) error { return a.setLinks(ctx, o.Result, o.Probed) }}
 }
 
-func (a *Agent) setLinks(ctx context.Context, r *generate.Result) error {
+func (a *Agent) setLinks(ctx context.Context, r *generate.Result, probed map[netip.Addr]bool) error {
 	if err := a.writeRecord(r.Networks); err != nil {
 		return err
 	}
@@ -122,7 +123,9 @@ func (a *Agent) setLinks(ctx context.Context, r *generate.Result) error {
 	if unfiltered {
 		r = r.WithoutAnycast()
 	}
-	result, err := a.Links.Set(ctx, linkConfig(r))
+	engine := *a.Links
+	engine.Probed = probed
+	result, err := engine.Set(ctx, linkConfig(r))
 	if err != nil {
 		return err
 	}

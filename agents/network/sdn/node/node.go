@@ -89,6 +89,7 @@ type Desired struct {
 	AddressError    string // why the addresses cannot be read; the VNets work without them
 	Warnings        []string
 	Members         map[string]netip.Addr
+	OtherMembers    reach.OtherMembers `json:"-"`
 	Uplinks         map[string]Uplinks // of the other members
 	Timeout         time.Duration      // of a trial
 	GuestNodes      map[uint32]string  // read only if ports are forwarded
@@ -116,6 +117,7 @@ func (a *Agent) Desired(v *view.View, _ string) (d Desired, err error) {
 	if _, err := v.Exists("corosync.conf"); err != nil { // it changes with the members, whose own file cannot be watched
 		return d, err
 	}
+	d.OtherMembers, _ = reach.ReadOtherMembers(v, a.Node) // pmxcfs has checked the file, and the next read fails too without a tree
 	if d.Members, err = probe.Members(v); err != nil {
 		return d, err
 	}

@@ -35,6 +35,9 @@ type Observed struct {
 	Dropped      []reconcile.Pending // VNets whose traffic another program drops
 	NameWarnings []string
 
+	Refusal string              // why the untested version must not be applied
+	Probed  map[netip.Addr]bool // its new addresses on the node's cards
+
 	// The differences.
 	Links       links.Result
 	RecordIsOld bool
@@ -74,6 +77,7 @@ func (a *Agent) Observe(ctx context.Context, _ string, d Desired) (o Observed, e
 	if o.Links, err = a.Links.Plan(ctx, linkConfig(o.Result)); err != nil {
 		return o, err
 	}
+	o.checkNewAddresses(ctx, d, h)
 	routing := a.observeForwarding(networks, o.Result.Fabrics, d.OpenZones)
 	o.Tables, o.Waits = nat.Rules(nat.Input{
 		Host: h, Networks: networks, Subnets: d.Config.Subnets, Addresses: d.Addresses, GuestNodes: d.GuestNodes, FiltersBySource: d.FiltersBySource,

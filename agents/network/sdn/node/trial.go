@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 
 	"etcpve/agents/kit/audit"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/network/links"
 	"etcpve/agents/network/reach"
 	"etcpve/agents/network/sdn/generate"
 	"etcpve/cfs/format/clusterlog"
@@ -136,12 +138,23 @@ func (a *Agent) withTrial(d Desired, o Observed, actions []Action) []Action {
 	step := func(verb, reason string, do func(context.Context) error) Action {
 		return Action{Step: reconcile.Step{Object: "the node's connections", Verb: verb, Reason: reason}, isTrial: true, do: do}
 	}
+	if o.Refusal != "" {
+		return []Action{step("protect", o.Refusal, func(ctx context.Context) error {
+			return a.withLock(ctx, func() error { return a.reject(v, d.Content, o.Refusal) })
+		})}
+	}
 	if v.Trial == nil && (!v.isUntested(d.Content) || !o.canCutOff()) {
 		return actions
 	}
 	for i, action := range actions {
 		actions[i].do = func(ctx context.Context) error {
-			return a.duringTrial(ctx, func(versions) error { return action.do(ctx) })
+			return a.duringTrial(ctx, func(v versions) error {
+				err := action.do(ctx)
+				if inUse, isInUse := errors.AsType[*links.AddressInUseError](err); isInUse {
+					return a.reject(v, d.Content, inUse.Error())
+				}
+				return err
+			})
 		}
 	}
 	if v.Trial == nil {
@@ -186,16 +199,19 @@ func (a *Agent) decideTrial(ctx context.Context, content []byte) error {
 		case hasPassed, isOver && cutOff == "":
 			return a.duringTrial(ctx, func(v versions) error { return a.saveVersions(v.accepting(content)) })
 		case isOver:
-			return a.duringTrial(ctx, func(v versions) error {
-				err := a.saveVersions(v.rejecting(content, cutOff))
-				a.logRollback(cutOff)
-				return err
-			})
+			return a.duringTrial(ctx, func(v versions) error { return a.reject(v, content, cutOff) })
 		}
 		if err := probation.Pause(ctx); err != nil {
 			return err
 		}
 	}
+}
+
+// reject ends the trial of a version, if it has one. The next plan leads back to the good version.
+func (a *Agent) reject(v versions, content []byte, reason string) error {
+	err := a.saveVersions(v.rejecting(content, reason))
+	a.logRollback(reason)
+	return err
 }
 
 func (a *Agent) logRollback(reason string) {
