@@ -13,20 +13,20 @@ import (
 
 // proposeWrite is propose for new content. It keeps users out of the space that is reserved
 // for root, and encrypts the secrets in a task file before they reach the log and the history.
-func (m *rules) proposeWrite(cancel <-chan struct{}, c *command.Command, own changeOrigin) (tree.Result, error) {
+func (m *rules) proposeWrite(c *command.Command, own changeOrigin) (tree.Result, error) {
 	if m.entersReserve(c) {
 		return tree.Result{}, tree.ErrNoSpace
 	}
 	if !layout.IsTask(c.Path) || !secret.InTask(string(c.Data)) {
-		return m.propose(cancel, c, own)
+		return m.propose(c, own)
 	}
-	key, err := m.taskKey(cancel)
+	key, err := m.taskKey()
 	if err != nil {
 		return tree.Result{}, err
 	}
 	sealed := *c // the writer goes on with its own content
 	sealed.Data = []byte(secret.SealTask(string(c.Data), key))
-	return m.propose(cancel, &sealed, originCollected) // the kernel knows another size
+	return m.propose(&sealed, originCollected) // the kernel knows another size
 }
 
 // entersReserve reports whether a user's write would grow the tree beyond the users' share.
@@ -41,7 +41,7 @@ func (m *rules) entersReserve(c *command.Command) bool {
 }
 
 // taskKey returns the key for secrets in task files, and creates it if there is none.
-func (m *rules) taskKey(cancel <-chan struct{}) ([]byte, error) {
+func (m *rules) taskKey() ([]byte, error) {
 	for {
 		e, exists := m.cfg.Tree.Lookup(secret.KeyFile)
 		if len(e.Data) > 0 {
@@ -49,7 +49,7 @@ func (m *rules) taskKey(cancel <-chan struct{}) ([]byte, error) {
 		}
 		c := &command.Command{ID: command.NewID(), Node: m.cfg.Node, Writer: m.cfg.Writer, Time: m.cfg.Now().Unix(),
 			Op: command.Write, Path: secret.KeyFile, Data: secret.NewKey(), Exclusive: !exists, Expect: e.Version}
-		_, err := m.propose(cancel, c, originRemote)
+		_, err := m.propose(c, originRemote)
 		now, _ := m.cfg.Tree.Lookup(secret.KeyFile)
 		if lostRace := errors.Is(err, tree.ErrExist) || errors.Is(err, tree.ErrConflict); err != nil && !(lostRace && len(now.Data) > 0) {
 			return nil, err

@@ -29,7 +29,7 @@ func (m *Mount) target(dir uint64, name string) (at local.Place, path string, er
 }
 
 // Mkdir makes a directory; of two who try, one wins.
-func (m *Mount) Mkdir(cancel <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
+func (m *Mount) Mkdir(_ <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
 	if m.isBell(&in.InHeader) {
 		return m.enterRung(out)
 	}
@@ -41,7 +41,7 @@ func (m *Mount) Mkdir(cancel <-chan struct{}, in *fuse.MkdirIn, name string, out
 		return m.statusOf(err)
 	}
 	m.vacate(at)
-	r, err := m.propose(cancel, m.command(&in.InHeader, command.Mkdir, path), originOwn)
+	r, err := m.propose(m.command(&in.InHeader, command.Mkdir, path), originOwn)
 	if err != nil {
 		return m.statusOf(err)
 	}
@@ -49,7 +49,7 @@ func (m *Mount) Mkdir(cancel <-chan struct{}, in *fuse.MkdirIn, name string, out
 }
 
 // Mknod makes an empty file; other kinds of node do not exist here.
-func (m *Mount) Mknod(cancel <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
+func (m *Mount) Mknod(_ <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
 	if m.isBell(&in.InHeader) {
 		return m.enterRung(out)
 	}
@@ -66,7 +66,7 @@ func (m *Mount) Mknod(cancel <-chan struct{}, in *fuse.MknodIn, name string, out
 	m.vacate(at)
 	c := m.command(&in.InHeader, command.Write, path)
 	c.Exclusive = true
-	r, err := m.propose(cancel, c, originOwn)
+	r, err := m.propose(c, originOwn)
 	if err != nil {
 		return m.statusOf(err)
 	}
@@ -83,7 +83,7 @@ func (m *Mount) enterNew(inode uint64, out *fuse.EntryOut) fuse.Status {
 }
 
 // Unlink removes a file.
-func (m *Mount) Unlink(cancel <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
+func (m *Mount) Unlink(_ <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
 	if m.isBell(in) {
 		return fuse.OK
 	}
@@ -112,7 +112,7 @@ func (m *Mount) Unlink(cancel <-chan struct{}, in *fuse.InHeader, name string) f
 		return m.statusOf(err)
 	}
 	file, existed := m.cfg.Tree.Child(at.Parent, at.Name)
-	_, err = m.propose(cancel, m.command(in, command.Remove, path), originOwn)
+	_, err = m.propose(m.command(in, command.Remove, path), originOwn)
 	if err == nil && existed {
 		m.removers.noteUnlink(path, file, in.Pid, m.cfg.Now())
 	}
@@ -128,7 +128,7 @@ func (m *Mount) removeVirtual(dir uint64, name string) error {
 }
 
 // Rmdir removes an empty directory.
-func (m *Mount) Rmdir(cancel <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
+func (m *Mount) Rmdir(_ <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
 	if m.isBell(in) {
 		return fuse.OK
 	}
@@ -146,13 +146,13 @@ func (m *Mount) Rmdir(cancel <-chan struct{}, in *fuse.InHeader, name string) fu
 		m.vacate(at, e.Inode)
 		m.dropClaims(e.Inode)
 	}
-	_, err = m.propose(cancel, m.command(in, command.Rmdir, path), originOwn)
+	_, err = m.propose(m.command(in, command.Rmdir, path), originOwn)
 	return m.statusOf(err)
 }
 
 // Rename moves a file or an empty directory. A temporary that takes a real name
 // is a save; a file that takes a temporary name departs.
-func (m *Mount) Rename(cancel <-chan struct{}, in *fuse.RenameIn, oldName, newName string) fuse.Status {
+func (m *Mount) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newName string) fuse.Status {
 	if m.isBell(&in.InHeader) {
 		return fuse.OK
 	}
@@ -171,7 +171,7 @@ func (m *Mount) Rename(cancel <-chan struct{}, in *fuse.RenameIn, oldName, newNa
 		return m.statusOf(err)
 	}
 	exclusive := in.Flags&unix.RENAME_NOREPLACE != 0
-	return m.statusOf(m.rename(cancel, &in.InHeader, move{from, to, oldPath, newPath, exclusive}))
+	return m.statusOf(m.rename(&in.InHeader, move{from, to, oldPath, newPath, exclusive}))
 }
 
 // move is a rename: what, where to, and whether that may exist.
@@ -181,7 +181,7 @@ type move struct {
 	exclusive        bool
 }
 
-func (m *Mount) rename(cancel <-chan struct{}, caller *fuse.InHeader, mv move) error {
+func (m *Mount) rename(caller *fuse.InHeader, mv move) error {
 	toTemporary := layout.IsTemporary(mv.to.Name)
 	isJudged, err := m.mayMove(caller, mv)
 	if err != nil {
@@ -196,13 +196,13 @@ func (m *Mount) rename(cancel <-chan struct{}, caller *fuse.InHeader, mv move) e
 			m.locals.Rename(mv.from, mv.to)
 			return nil
 		}
-		err := m.install(cancel, caller, f, mv, isJudged)
+		err := m.install(caller, f, mv, isJudged)
 		m.restore(mv.to, err)
 		return err
 	}
 	if f, ok := m.claimed(mv.from, caller.Pid); ok { // as the program is still writing it
 		defer m.locals.Forget(f.ID, 1)
-		if err := m.saveClaimed(cancel, f, caller); err != nil {
+		if err := m.saveClaimed(f, caller); err != nil {
 			return err
 		}
 	}
@@ -211,7 +211,7 @@ func (m *Mount) rename(cancel <-chan struct{}, caller *fuse.InHeader, mv move) e
 	case !ok:
 		return tree.ErrNotExist
 	case !e.Dir && (toTemporary || m.isBackup(mv, caller.Pid)):
-		return m.depart(cancel, caller, e, mv)
+		return m.depart(caller, e, mv)
 	}
 	if e.Dir && !layout.IsBelowLocks(mv.oldPath) { // a lock stays, whatever is in it
 		if err := m.clear(mv, e.Inode); err != nil {
@@ -220,7 +220,7 @@ func (m *Mount) rename(cancel <-chan struct{}, caller *fuse.InHeader, mv move) e
 	} else if mv.exclusive {
 		m.vacate(mv.to)
 	}
-	if err := m.moved(cancel, caller, mv); err != nil {
+	if err := m.moved(caller, mv); err != nil {
 		m.restore(mv.to, err)
 		return err
 	}
@@ -229,7 +229,7 @@ func (m *Mount) rename(cancel <-chan struct{}, caller *fuse.InHeader, mv move) e
 }
 
 // moved proposes the rename of what all nodes have, as it was when it was judged.
-func (m *Mount) moved(cancel <-chan struct{}, caller *fuse.InHeader, mv move) error {
+func (m *Mount) moved(caller *fuse.InHeader, mv move) error {
 	for {
 		c := m.command(caller, command.Rename, mv.oldPath)
 		c.To, c.Exclusive = mv.newPath, mv.exclusive
@@ -242,7 +242,7 @@ func (m *Mount) moved(cancel <-chan struct{}, caller *fuse.InHeader, mv move) er
 				m.aside.put(mv, e, m.powerOf(mv.oldPath), m.cfg.Now())
 			}
 		}
-		if _, err := m.propose(cancel, c, originOwn); !errors.Is(err, tree.ErrConflict) {
+		if _, err := m.propose(c, originOwn); !errors.Is(err, tree.ErrConflict) {
 			return err
 		}
 	}
@@ -286,7 +286,7 @@ func (m *Mount) renameVirtual(in *fuse.RenameIn, oldName, newName string) error 
 
 // SetAttr changes size and times. Owner and mode follow from the path; setting
 // them to what they are is no error.
-func (m *Mount) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {
+func (m *Mount) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {
 	if m.isBell(&in.InHeader) {
 		return m.attributes(in.NodeId, out)
 	}
@@ -300,8 +300,8 @@ func (m *Mount) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fuse.At
 	if err := m.mayOwn(in, n); err != nil {
 		return m.statusOf(err)
 	}
-	for _, set := range []func(<-chan struct{}, *fuse.SetAttrIn, node) error{m.setSize, m.setTime} {
-		if err := set(cancel, in, n); err != nil {
+	for _, set := range []func(*fuse.SetAttrIn, node) error{m.setSize, m.setTime} {
+		if err := set(in, n); err != nil {
 			return m.statusOf(err)
 		}
 	}
@@ -321,7 +321,7 @@ func (m *Mount) handleOf(in *fuse.SetAttrIn) (*handle, bool) {
 	return m.handles.get(fh)
 }
 
-func (m *Mount) setSize(cancel <-chan struct{}, in *fuse.SetAttrIn, n node) error {
+func (m *Mount) setSize(in *fuse.SetAttrIn, n node) error {
 	size, ok := in.GetSize()
 	if !ok {
 		return nil
@@ -356,7 +356,7 @@ func (m *Mount) setSize(cancel <-chan struct{}, in *fuse.SetAttrIn, n node) erro
 	}
 	c := m.command(&in.InHeader, command.Write, path)
 	c.Data = data
-	_, err = m.submit(cancel, c, originCollected, isJudged, false)
+	_, err = m.submit(c, originCollected, isJudged, false)
 	return err
 }
 
@@ -385,7 +385,7 @@ func (m *Mount) resizeVirtual(name string) error {
 	return nil
 }
 
-func (m *Mount) setTime(cancel <-chan struct{}, in *fuse.SetAttrIn, n node) error {
+func (m *Mount) setTime(in *fuse.SetAttrIn, n node) error {
 	mtime, ok := in.GetMTime()
 	if !ok {
 		return nil
@@ -411,21 +411,21 @@ func (m *Mount) setTime(cancel <-chan struct{}, in *fuse.SetAttrIn, n node) erro
 		return err
 	}
 	if !n.entry.Dir || !layout.IsLock(path) {
-		err := m.touch(cancel, &in.InHeader, path, mtime)
+		err := m.touch(&in.InHeader, path, mtime)
 		if e, ok := m.cfg.Tree.Get(n.entry.Inode); ok && err == nil && in.Valid&fuse.FATTR_MTIME_NOW == 0 {
 			m.daters.add(e, in.Pid)
 		}
 		return err
 	}
 	if mtime.Unix() == 0 {
-		return m.unlock(cancel, &in.InHeader, path)
+		return m.unlock(&in.InHeader, path)
 	}
-	return m.renewLock(cancel, in, n.entry, path, mtime)
+	return m.renewLock(in, n.entry, path, mtime)
 }
 
 // renewLock renews a lock. An access time of 1 to 119 seconds after 1970 asks for a lease of that length.
 // Such a renewal is bound to the lock's version: if it were delayed, it must not shorten a later one.
-func (m *Mount) renewLock(cancel <-chan struct{}, in *fuse.SetAttrIn, lock tree.Entry, path string, mtime time.Time) error {
+func (m *Mount) renewLock(in *fuse.SetAttrIn, lock tree.Entry, path string, mtime time.Time) error {
 	c := m.command(&in.InHeader, command.Touch, path)
 	c.Time = mtime.Unix()
 	if m.cfg.IsFounder && lock.Writer == 0 {
@@ -436,26 +436,26 @@ func (m *Mount) renewLock(cancel <-chan struct{}, in *fuse.SetAttrIn, lock tree.
 	if lease := atime.Unix(); lease > 0 && lease < int64(layout.LockLifetime/time.Second) && lease != c.Time {
 		c.Data, c.Expect = []byte{byte(lease)}, lock.Version
 	}
-	_, err := m.propose(cancel, c, originOwn)
+	_, err := m.propose(c, originOwn)
 	return err
 }
 
-func (m *Mount) touch(cancel <-chan struct{}, caller *fuse.InHeader, path string, mtime time.Time) error {
+func (m *Mount) touch(caller *fuse.InHeader, path string, mtime time.Time) error {
 	c := m.command(caller, command.Touch, path)
 	c.Time = mtime.Unix()
-	_, err := m.propose(cancel, c, originOwn)
+	_, err := m.propose(c, originOwn)
 	return err
 }
 
 // unlock asks for the release of a lock; it is granted when nobody has renewed
 // the lock for its lifetime.
-func (m *Mount) unlock(cancel <-chan struct{}, caller *fuse.InHeader, path string) error {
+func (m *Mount) unlock(caller *fuse.InHeader, path string) error {
 	version, expired := m.cfg.Locks.Expired(path)
 	if !expired {
 		return tree.ErrAccess
 	}
 	c := m.command(caller, command.Unlock, path)
 	c.Expect = version
-	_, err := m.propose(cancel, c, originRemote) // the kernel does not know that a directory went
+	_, err := m.propose(c, originRemote) // the kernel does not know that a directory went
 	return err
 }

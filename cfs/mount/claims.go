@@ -76,10 +76,10 @@ func (c *claims) keep(list []tree.Claim) {
 }
 
 // claim gets the right to make a file that must not exist yet.
-func (m *Mount) claim(cancel <-chan struct{}, path string, caller *fuse.InHeader) (inode uint64, err error) {
+func (m *Mount) claim(path string, caller *fuse.InHeader) (inode uint64, err error) {
 	c := m.command(caller, command.Write, path)
 	c.Exclusive, c.Time = true, tree.Claimed
-	r, err := m.propose(cancel, c, originOwn)
+	r, err := m.propose(c, originOwn)
 	if err != nil {
 		return 0, err
 	}
@@ -106,7 +106,7 @@ func (m *Mount) disclaim(h *handle) {
 
 // changeClaim removes a claim or renews it, if nobody has meanwhile.
 func (m *Mount) changeClaim(op command.Op, c tree.Claim) {
-	m.propose(nil, &command.Command{ID: command.NewID(), Node: m.cfg.Node, Writer: m.cfg.Writer,
+	m.propose(&command.Command{ID: command.NewID(), Node: m.cfg.Node, Writer: m.cfg.Writer,
 		Time: m.cfg.Now().Unix(), Op: op, Path: c.Path, Expect: c.Version}, originOwn)
 }
 
@@ -132,9 +132,9 @@ func (m *Mount) dropClaims(dirs ...uint64) {
 }
 
 // saveClaimed saves a new file that takes another name before it is closed.
-func (m *Mount) saveClaimed(cancel <-chan struct{}, f *local.File, caller *fuse.InHeader) error {
+func (m *Mount) saveClaimed(f *local.File, caller *fuse.InHeader) error {
 	for _, h := range m.handles.of(f) {
-		if err := m.save(cancel, h, caller); err != nil {
+		if err := m.save(h, caller); err != nil {
 			return err
 		}
 	}

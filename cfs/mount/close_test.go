@@ -72,7 +72,7 @@ func TestSavesUnderWayAreLetThrough(t *testing.T) {
 	for _, err := range errs {
 		if err == nil {
 			made++
-		} else if !isErrno(err, unix.ENOTCONN) && !isErrno(err, unix.ECONNABORTED) && !isErrno(err, unix.EINTR) {
+		} else if !isErrno(err, unix.ENOTCONN) && !isErrno(err, unix.ECONNABORTED) && !isErrno(err, unix.EINPROGRESS) {
 			t.Errorf("a save that came too late: %v", err)
 		}
 	}

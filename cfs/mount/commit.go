@@ -5,7 +5,10 @@ import (
 	"errors"
 
 	"etcpve/cfs/command"
+	"etcpve/cfs/format/text"
 	"etcpve/cfs/mount/content"
+	"etcpve/cfs/mount/review"
+	"etcpve/cfs/mount/users"
 	"etcpve/cfs/tree"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -13,9 +16,9 @@ import (
 
 // save commits what a handle holds, if it holds anything new, and returns when
 // it has been applied here. Of a new file that is refused nothing is left.
-func (m *Mount) save(cancel <-chan struct{}, h *handle, caller *fuse.InHeader) error {
-	err := m.commit(cancel, h, caller)
-	if err != nil && !isUncertain(err) {
+func (m *Mount) save(h *handle, caller *fuse.InHeader) error {
+	err := m.commit(h, caller)
+	if err != nil && !errors.Is(err, errUncertain) {
 		m.disclaim(h)
 		if h.file != nil && !h.isTemporary() {
 			m.restore(m.locals.At(h.file), err)
@@ -25,29 +28,29 @@ func (m *Mount) save(cancel <-chan struct{}, h *handle, caller *fuse.InHeader) e
 	return err
 }
 
-func (m *Mount) commit(cancel <-chan struct{}, h *handle, caller *fuse.InHeader) error {
+func (m *Mount) commit(h *handle, caller *fuse.InHeader) error {
 	for {
 		h.mu.Lock()
 		m.adopt(h)
 		if wait := h.saving; wait != nil { // another descriptor is being closed
 			h.mu.Unlock()
-			select {
-			case <-wait:
-			case <-cancel:
-				return errInterrupted
-			}
+			<-wait
 			continue
 		}
 		own := m.originOf(h)
 		c, err := m.prepare(h, caller)
 		if c == nil {
+			if err != nil && h.name == "" {
+				path, _ := m.pathOf(h)
+				m.noteFailure(path, h.uid, err)
+			}
 			h.mu.Unlock()
 			return err
 		}
 		h.saving = make(chan struct{})
 		h.mu.Unlock()
 
-		r, err := m.submit(cancel, c, own, h.isJudged, h.appends)
+		r, err := m.submit(c, own, h.isJudged, h.appends)
 
 		h.mu.Lock()
 		close(h.saving)
@@ -58,11 +61,21 @@ func (m *Mount) commit(cancel <-chan struct{}, h *handle, caller *fuse.InHeader)
 			h.saved = written // somebody else was first: append to that, or have it judged by that
 		case err == nil:
 			m.committed(h, c, r)
+		default:
+			m.noteFailure(c.Path, h.uid, err)
 		}
 		h.mu.Unlock()
 		if !again {
 			return err
 		}
+	}
+}
+
+// noteFailure shows in .rejected and in the log why a file was not saved when it was closed, because
+// shells ignore the result of close. The checks of the content and of a user's rights do that themselves.
+func (m *Mount) noteFailure(path string, uid uint32, err error) {
+	if !errors.Is(err, review.ErrRefused) && !errors.Is(err, users.ErrDenied) {
+		_ = m.judge().Refuse(path, uid, []text.Error{{Message: err.Error()}}) // the caller returns err
 	}
 }
 

@@ -22,7 +22,7 @@ import (
 // the file; and others, if it has ended and had nothing to save.
 //
 // The kernel takes the number of the file to the new name, until it has asked for that.
-func (m *Mount) depart(cancel <-chan struct{}, caller *fuse.InHeader, e tree.Entry, mv move) error {
+func (m *Mount) depart(caller *fuse.InHeader, e tree.Entry, mv move) error {
 	if !m.cfg.Proposer.Quorate() {
 		return errNoQuorum
 	}
@@ -38,7 +38,7 @@ func (m *Mount) depart(cancel <-chan struct{}, caller *fuse.InHeader, e tree.Ent
 		}
 		c := m.command(caller, command.Write, mv.newPath)
 		c.Data, c.Time, c.Replace, c.Exclusive = e.Data, e.Mtime, true, mv.exclusive
-		if _, err := m.propose(cancel, c, originOwn); err != nil {
+		if _, err := m.propose(c, originOwn); err != nil {
 			return err
 		}
 		m.locals.Leave(mv.from, d)
@@ -81,7 +81,7 @@ func (m *Mount) restore(at local.Place, refusal error) {
 	}
 	for _, c := range m.aside.take(at, m.cfg.Now()) {
 		c.ID, c.Node, c.Writer = command.NewID(), m.cfg.Node, m.cfg.Writer
-		m.propose(nil, c, originRemote)
+		m.propose(c, originRemote)
 	}
 }
 
@@ -167,7 +167,7 @@ func (m *Mount) removeDeparted(which func(local.Place, local.Departure) bool) {
 			Time: m.cfg.Now().Unix(), Op: command.Remove, Path: d.Path, Expect: d.Version}
 		// A refusal means that somebody has changed the file meanwhile: it stays,
 		// and shows again. Without quorum it is tried again.
-		_, err := m.propose(nil, c, originRemote)
+		_, err := m.propose(c, originRemote)
 		if m.statusOf(err) == 0 || !isTransient(err) {
 			m.locals.Arrive(at)
 			m.queue.forgetName(at)

@@ -191,26 +191,6 @@ func TestAFileThatDepartsIsRemovedInTime(t *testing.T) {
 	r.holds("b", "content")
 }
 
-func TestAWriterThatIsKilledDoesNotHang(t *testing.T) {
-	r := newRig(t)
-	r.write("a", "1")
-	r.hold = make(chan struct{})
-	cmd := exec.Command("bash", "-c", "echo 2 > "+r.path("a"))
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "its save", func() bool { return r.waiting.Load() > 0 })
-	cmd.Process.Kill()
-	ended := make(chan error, 1)
-	go func() { ended <- cmd.Wait() }()
-	select {
-	case <-ended:
-	case <-time.After(patience):
-		t.Error("a killed writer hangs")
-	}
-	close(r.hold)
-}
-
 // TestBusyWorkersBlockNobodyElse holds many writers, and reads meanwhile; what
 // another node changes is heard all the same.
 func TestBusyWorkersBlockNobodyElse(t *testing.T) {

@@ -17,17 +17,16 @@ import (
 
 // Reasons that have their origin here.
 var (
-	errNoQuorum    = errors.New("no quorum")
-	errUncertain   = errors.New("quorum was lost during the save, so it may or may not have been committed")
-	errInterrupted = errors.New("interrupted")
-	errVirtual     = errors.New("virtual files cannot be changed")
-	errReadOnly    = errors.New("this virtual file is read-only")
-	errClosing     = errors.New("the file system is being unmounted")
-	errHeld        = errors.New("still mounted in another namespace")
-	errOwner       = errors.New("the owner and mode of a file are determined by its path and cannot be changed")
-	errProtected   = errors.New("must not be removed")
-	errName        = errors.New("name too long")
-	errRenamed     = errors.New("the file was renamed after its name was looked up")
+	errNoQuorum  = errors.New("no quorum")
+	errUncertain = errors.New("the cluster has not confirmed the save in time, so it may or may not have been committed")
+	errVirtual   = errors.New("virtual files cannot be changed")
+	errReadOnly  = errors.New("this virtual file is read-only")
+	errClosing   = errors.New("the file system is being unmounted")
+	errHeld      = errors.New("still mounted in another namespace")
+	errOwner     = errors.New("the owner and mode of a file are determined by its path and cannot be changed")
+	errProtected = errors.New("must not be removed")
+	errName      = errors.New("name too long")
+	errRenamed   = errors.New("the file was renamed after its name was looked up")
 )
 
 // errnos says which errno a program sees for each reason. Clients rely on root getting EACCES from an
@@ -49,9 +48,8 @@ var errnos = []struct {
 	{tree.ErrNoGuest, unix.EINVAL},
 	{errNoQuorum, unix.EACCES},
 	{errUncertain, unix.EINPROGRESS},
-	{errInterrupted, unix.EINTR},
 	{errClosing, unix.ENOTCONN},
-	{context.Canceled, unix.EINTR},
+	{context.Canceled, unix.ENOTCONN}, // only unmounting cancels
 	{review.ErrRefused, unix.EINVAL},
 	{errVirtual, unix.EACCES},
 	{errReadOnly, unix.EIO},
@@ -93,10 +91,5 @@ func isAboutContent(err error) bool {
 // isTransient reports whether a proposal that failed may succeed later. What
 // the tree has refused it would refuse again.
 func isTransient(err error) bool {
-	return errors.Is(err, errNoQuorum) || isUncertain(err)
-}
-
-// isUncertain reports whether a proposal that failed may still be carried out.
-func isUncertain(err error) bool {
-	return errors.Is(err, errUncertain) || errors.Is(err, errInterrupted)
+	return errors.Is(err, errNoQuorum) || errors.Is(err, errUncertain)
 }

@@ -23,19 +23,19 @@ func (m *rules) owned() owned.Tree {
 
 // proposeSave is proposeWrite for a writer who may not have read the current content. The facts that
 // belong to the product are kept in the same commit, so no agent ever acts on an outdated copy of them.
-func (m *rules) proposeSave(cancel <-chan struct{}, c *command.Command, own changeOrigin) (tree.Result, error) {
+func (m *rules) proposeSave(c *command.Command, own changeOrigin) (tree.Result, error) {
 	if e, _ := m.cfg.Tree.Lookup(c.Path); !c.Exclusive {
 		if err := m.checkChange(c.Path, c.UID, e.Data, c.Data); err != nil {
 			return tree.Result{}, err
 		}
 	}
 	if !owned.Covers(c.Path) || c.Exclusive {
-		return m.proposeWrite(cancel, c, own)
+		return m.proposeWrite(c, own)
 	}
 	for {
 		e, _ := m.cfg.Tree.Lookup(c.Path)
 		if len(e.Data) == 0 {
-			return m.proposeWrite(cancel, c, own)
+			return m.proposeWrite(c, own)
 		}
 		if err := m.checkAllowed(c); err != nil { // before the facts change the content, and are noted
 			return tree.Result{}, err
@@ -44,10 +44,10 @@ func (m *rules) proposeSave(cancel <-chan struct{}, c *command.Command, own chan
 		if save.Expect == 0 && !m.isStaged {
 			save.Expect = e.Version
 		}
-		if m.keepFacts(cancel, &save, e.Data) {
+		if m.keepFacts(&save, e.Data) {
 			own = originCollected // the kernel knows another size
 		}
-		r, err := m.proposeWrite(cancel, &save, own)
+		r, err := m.proposeWrite(&save, own)
 		isOvertaken := errors.Is(err, tree.ErrConflict) || errors.Is(err, tree.ErrNotExist)
 		if now, _ := m.cfg.Tree.Lookup(c.Path); !isOvertaken || c.Expect != 0 || now.Version == e.Version {
 			return r, err
@@ -58,37 +58,37 @@ func (m *rules) proposeSave(cancel <-chan struct{}, c *command.Command, own chan
 
 // keepFactsOfTrash does the same for a file that returns from the trash, and reports whether that has
 // changed the command. git, tar and mv remove a file before they write it again.
-func (m *rules) keepFactsOfTrash(cancel <-chan struct{}, c *command.Command, restored trash.Entry) bool {
+func (m *rules) keepFactsOfTrash(c *command.Command, restored trash.Entry) bool {
 	e, _ := m.cfg.Tree.Lookup(restored.ConfigPath())
 	before, _ := guest.Parse(restored.Kind, restored.VMID, string(e.Data)) // what cannot be read is not kept
 	if !m.owned().LockLasts(restored.Node, before) {                       // its task had no file to unlock
 		before.Main.Delete("lock")
 	}
 	if c.Op == command.Rename && !owned.Covers(c.Path) && c.Path != restored.ConfigPath() {
-		if err := m.keepFactsInSource(cancel, c, []byte(before.Text())); err != nil {
+		if err := m.keepFactsInSource(c, []byte(before.Text())); err != nil {
 			m.cfg.Log.Warn("cannot keep the snapshots and volumes of a guest that returns", "path", c.To, "err", err)
 		}
 	}
-	return c.Op == command.Write && m.keepFacts(cancel, c, []byte(before.Text()))
+	return c.Op == command.Write && m.keepFacts(c, []byte(before.Text()))
 }
 
 // keepFactsOverRename does the same for a file of the tree that is about to be renamed over another.
-func (m *rules) keepFactsOverRename(cancel <-chan struct{}, c *command.Command) error {
+func (m *rules) keepFactsOverRename(c *command.Command) error {
 	if c.Op != command.Rename || c.Exclusive || !owned.Covers(c.To) || owned.Covers(c.Path) {
 		return nil
 	}
 	target, _ := m.cfg.Tree.Lookup(c.To)
-	return m.keepFactsInSource(cancel, c, target.Data)
+	return m.keepFactsInSource(c, target.Data)
 }
 
 // keepFactsInSource puts the facts of a content into the file that a command renames.
-func (m *rules) keepFactsInSource(cancel <-chan struct{}, c *command.Command, current []byte) error {
+func (m *rules) keepFactsInSource(c *command.Command, current []byte) error {
 	source, _ := m.cfg.Tree.Lookup(c.Path)
 	save := command.Command{Node: c.Node, UID: c.UID, Path: c.To, Data: source.Data}
-	if !m.keepFacts(cancel, &save, current) {
+	if !m.keepFacts(&save, current) {
 		return nil
 	}
-	editor := trashing{rules: m, cancel: cancel, cause: c}
+	editor := trashing{rules: m, cause: c}
 	err := editor.Edit(c.Path, func([]byte) ([]byte, error) { return save.Data, nil })
 	if now, _ := m.cfg.Tree.Lookup(c.Path); c.Expect == source.Version && bytes.Equal(now.Data, save.Data) {
 		c.Expect = now.Version
@@ -98,9 +98,9 @@ func (m *rules) keepFactsInSource(cancel <-chan struct{}, c *command.Command, cu
 
 // keepFacts puts the facts of a file's current content into a command that writes it, and reports
 // whether that has changed the command. What was kept goes to the cluster log and to the guest's status.
-func (m *rules) keepFacts(cancel <-chan struct{}, c *command.Command, current []byte) bool {
+func (m *rules) keepFacts(c *command.Command, current []byte) bool {
 	content, kept := m.owned().Keep(c.Path, string(current), string(c.Data))
-	editor := trashing{rules: m, cancel: cancel, cause: c}
+	editor := trashing{rules: m, cause: c}
 	if g, isGuest := layout.GuestOf(c.Path); isGuest {
 		if err := m.noteKept(&editor, g, content, kept); err != nil {
 			m.cfg.Log.Warn("cannot note in the guest's record what a save has kept", "path", c.Path, "err", err)

@@ -15,17 +15,17 @@ import (
 func (t *trashing) createWithID(vmid uint32, own changeOrigin) (tree.Result, error) {
 	c := t.cause
 	if _, isInUse := t.cfg.Tree.Lookup(inventoryfile.Dir); !isInUse || t.bin().GuestID(vmid) != "" {
-		return t.send(t.cancel, c, own)
+		return t.send(c, own)
 	}
 	if batch := t.creationBatch(vmid); batch != nil {
-		r, err := t.send(t.cancel, batch, own)
+		r, err := t.send(batch, own)
 		if isRefused := r.Err != nil; !isRefused {
 			e, _ := t.cfg.Tree.Lookup(batch.Path)
 			r.Inode = e.Inode
 			return r, err
 		}
 	}
-	r, err := t.send(t.cancel, c, own) // after a refused batch, this one has the reason or fits into a full tree
+	r, err := t.send(c, own) // after a refused batch, this one has the reason or fits into a full tree
 	if err == nil {
 		if _, err := t.bin().Identify(vmid, inventoryfile.NewID()); err != nil {
 			t.cfg.Log.Warn("a new guest has no ID yet; its node's agent will give it one", "vmid", vmid, "err", err)

@@ -281,7 +281,7 @@ func (m *Mount) openVirtual(h *handle, name string, flags uint32) error {
 }
 
 // Create opens a file that the kernel believes not to exist.
-func (m *Mount) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
+func (m *Mount) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
 	if in.NodeId >= virtualIDs {
 		return m.createVirtual(in, name, out)
 	}
@@ -294,7 +294,7 @@ func (m *Mount) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string, o
 	}
 	h := &handle{uid: in.Uid, opener: in.Pid, writable: in.Flags&unix.O_ACCMODE != unix.O_RDONLY, appends: in.Flags&unix.O_APPEND != 0}
 	at := local.Place{Parent: dir.Inode, Name: name}
-	if err := m.create(cancel, h, at, layout.Join(path, name), in); err != nil {
+	if err := m.create(h, at, layout.Join(path, name), in); err != nil {
 		return m.statusOf(err)
 	}
 	out.OpenFlags = h.openFlags()
@@ -323,9 +323,9 @@ func (m *Mount) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string, o
 // create makes h the handle of a new file: of this node only if its name is a
 // temporary one, and otherwise pending until its first content is saved. If it must
 // not exist yet, its name is claimed in the whole cluster before.
-func (m *Mount) create(cancel <-chan struct{}, h *handle, at local.Place, path string, in *fuse.CreateIn) error {
+func (m *Mount) create(h *handle, at local.Place, path string, in *fuse.CreateIn) error {
 	var err error
-	if h.isJudged, err = m.mayCreate(cancel, &in.InHeader, path); err != nil {
+	if h.isJudged, err = m.mayCreate(&in.InHeader, path); err != nil {
 		return err
 	}
 	h.replaces = m.removers.noteCreate(path, in.Pid)
@@ -346,7 +346,7 @@ func (m *Mount) create(cancel <-chan struct{}, h *handle, at local.Place, path s
 		m.openEntry(h, e, in.Flags)
 		return nil
 	} else if !ok && exclusive {
-		if h.claim, err = m.claim(cancel, path, &in.InHeader); err != nil {
+		if h.claim, err = m.claim(path, &in.InHeader); err != nil {
 			return err
 		}
 	}

@@ -19,7 +19,7 @@ const justNow = 5
 
 // install saves a temporary under its real name: one command for the content
 // and the name. Of somebody who is judged it counts over what it was judged by.
-func (m *Mount) install(cancel <-chan struct{}, caller *fuse.InHeader, f *local.File, mv move, isJudged bool) error {
+func (m *Mount) install(caller *fuse.InHeader, f *local.File, mv move, isJudged bool) error {
 	data, mtime := m.locals.Snapshot(f)
 	c := m.command(caller, command.Write, mv.newPath)
 	c.Data, c.Replace = data, true
@@ -44,10 +44,10 @@ func (m *Mount) install(cancel <-chan struct{}, caller *fuse.InHeader, f *local.
 	if err := m.judge().Save(mv.newPath, data, caller.Uid); err != nil {
 		return err
 	}
-	r, err := m.submit(cancel, c, originOwn, isJudged, false)
+	r, err := m.submit(c, originOwn, isJudged, false)
 	for !bound && isJudged && errors.Is(err, tree.ErrConflict) {
 		c.ID, c.Expect = command.NewID(), 0
-		r, err = m.submit(cancel, c, originOwn, isJudged, false)
+		r, err = m.submit(c, originOwn, isJudged, false)
 	}
 	for bound && (errors.Is(err, tree.ErrConflict) || errors.Is(err, tree.ErrExist)) {
 		before, wasNew := c.Expect, c.Exclusive
@@ -61,7 +61,7 @@ func (m *Mount) install(cancel <-chan struct{}, caller *fuse.InHeader, f *local.
 			return err // another guest has the VMID
 		}
 		c.ID = command.NewID() // another command: the answer to that one is known
-		r, err = m.submit(cancel, c, originOwn, isJudged, false)
+		r, err = m.submit(c, originOwn, isJudged, false)
 	}
 	if err != nil {
 		return err
@@ -69,7 +69,7 @@ func (m *Mount) install(cancel <-chan struct{}, caller *fuse.InHeader, f *local.
 	m.locals.Arrive(mv.to)
 	m.locals.Become(f, r.Inode, true) // the kernel has given up the file that was there
 	if c.Time != mtime {              // the content is saved, whatever becomes of this
-		m.touch(cancel, caller, mv.newPath, time.Unix(mtime, 0))
+		m.touch(caller, mv.newPath, time.Unix(mtime, 0))
 	}
 	if e, ok := m.cfg.Tree.Get(r.Inode); ok {
 		m.makers.add(e, caller.Pid)

@@ -14,8 +14,8 @@ type Keeper interface {
 }
 
 // proposeKept has a command applied, accompanied by the keeper.
-func (m *rules) proposeKept(cancel <-chan struct{}, c *command.Command, own changeOrigin) (tree.Result, error) {
-	return m.withKeeper(c, func() (tree.Result, error) { return m.send(cancel, c, own) })
+func (m *rules) proposeKept(c *command.Command, own changeOrigin) (tree.Result, error) {
+	return m.withKeeper(c, func() (tree.Result, error) { return m.send(c, own) })
 }
 
 func (m *rules) withKeeper(c *command.Command, send func() (tree.Result, error)) (tree.Result, error) {
@@ -38,7 +38,7 @@ func (m *Mount) ProposeOwn(c *command.Command) error {
 		return errNoQuorum
 	}
 	c.ID, c.Node, c.Writer, c.Time = command.NewID(), m.cfg.Node, m.cfg.Writer, m.cfg.Now().Unix()
-	r, err := m.order(nil, c, originRemote)
+	r, err := m.order(c, originRemote)
 	if err == nil && c.Op == command.Write { // before the save that needs it, whatever else the kernel has yet to be told
 		m.device.Invalidate(m.number(r.Inode))
 	}

@@ -53,11 +53,6 @@ const FSName = "pmxcfs"
 // that changes is taken back explicitly.
 const validity = time.Hour
 
-// interruptGrace is for how long an interrupted request still waits for its
-// result. A signal that kills nobody, such as those the Go runtime sends, must
-// not turn a save into an error.
-const interruptGrace = 250 * time.Millisecond
-
 // A Proposer puts changes in order and applies them here before it returns. An error that
 // is consensus.ErrUncertain means that the change may still happen.
 type Proposer interface {
@@ -257,36 +252,21 @@ func (m *Mount) command(caller *fuse.InHeader, op command.Op, path string) *comm
 	}
 }
 
-// order hands a command to the cluster and waits until it is applied here.
-func (m *Mount) order(cancel <-chan struct{}, c *command.Command, own changeOrigin) (tree.Result, error) {
+// order hands a command to the cluster and waits until it is applied here, or until the cluster's
+// timeout. A signal to the writer does not end the wait: a proposal cannot be taken back, and a shell
+// would not notice the error of close.
+func (m *Mount) order(c *command.Command, own changeOrigin) (tree.Result, error) {
 	if !m.saves.TryRLock() {
 		return tree.Result{}, errClosing
 	}
 	defer m.saves.RUnlock()
-	ctx, stop := context.WithCancel(m.ctx)
-	defer stop()
-	m.work.Go(func() {
-		select {
-		case <-ctx.Done():
-			return
-		case <-cancel:
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(interruptGrace):
-			stop()
-		}
-	})
 	m.local.Begin(c, own)
-	r, err := m.cfg.Proposer.Propose(ctx, c)
+	r, err := m.cfg.Proposer.Propose(m.ctx, c)
 	if err != nil {
 		m.local.Abandon(c)
 		m.queue.forgetPath(c.Path)
 		m.queue.forgetPath(c.To)
-		if ctx.Err() != nil {
-			return r, errInterrupted
-		}
-		if errors.Is(err, consensus.ErrUncertain) || errors.Is(err, consensus.ErrStopped) {
+		if errors.Is(err, consensus.ErrUncertain) || errors.Is(err, consensus.ErrStopped) || errors.Is(err, context.Canceled) {
 			return r, errUncertain
 		}
 		if errors.Is(err, consensus.ErrNoQuorum) {

@@ -95,7 +95,7 @@ func (m *Mount) restoreReplaced(h *handle, refusal error) {
 	}
 	c := &command.Command{ID: command.NewID(), Node: m.cfg.Node, Writer: m.cfg.Writer, UID: h.uid,
 		Op: command.Write, Path: path, Data: old.Data, Time: old.Mtime, Exclusive: true}
-	if _, err := m.propose(nil, c, originRemote); err != nil {
+	if _, err := m.propose(c, originRemote); err != nil {
 		m.cfg.Log.Error("cannot restore a file whose replacement was refused; it is in .history", "path", path, "err", err)
 	}
 }

@@ -62,7 +62,7 @@ func (m *Mount) mayOpen(in *fuse.InHeader, e tree.Entry, flags uint32) (isJudged
 
 // mayCreate is may for a new file. One that all nodes will have is asked about at once, as
 // many programs do not look at what close returns.
-func (m *Mount) mayCreate(cancel <-chan struct{}, in *fuse.InHeader, path string) (isJudged bool, err error) {
+func (m *Mount) mayCreate(in *fuse.InHeader, path string) (isJudged bool, err error) {
 	if in.Uid == 0 {
 		return false, nil
 	}
@@ -73,7 +73,7 @@ func (m *Mount) mayCreate(cancel <-chan struct{}, in *fuse.InHeader, path string
 	if _, exists := m.cfg.Tree.Lookup(path); exists {
 		return m.may(in, path, users.Write)
 	}
-	return true, m.ask(cancel, in.Uid, rights.Question{Path: path})
+	return true, m.ask(in.Uid, rights.Question{Path: path})
 }
 
 // mayArrange refuses users to make or remove what all nodes have: they change what files say.
@@ -114,8 +114,8 @@ func (m *Mount) mayMove(caller *fuse.InHeader, mv move) (isJudged bool, err erro
 }
 
 // ask has the judge of users decide on a save, and shows a refusal where others are.
-func (m *Mount) ask(cancel <-chan struct{}, uid uint32, q rights.Question) error {
-	err := m.users.Ask(cancel, uid, q)
+func (m *Mount) ask(uid uint32, q rights.Question) error {
+	err := m.users.Ask(m.ctx, uid, q)
 	if err != nil {
 		m.cfg.Log.Warn("save refused", "path", q.Path, "uid", uid, "err", err)
 		m.rejected.Add(virtual.Rejection{Time: m.cfg.Now(), Path: q.Path, UID: uid, Reasons: []text.Error{{Message: strings.TrimPrefix(err.Error(), users.ErrDenied.Error()+": ")}}})
@@ -125,13 +125,13 @@ func (m *Mount) ask(cancel <-chan struct{}, uid uint32, q rights.Question) error
 
 // submit is propose for somebody who may be judged. Then the change counts only over what it
 // was judged by.
-func (m *Mount) submit(cancel <-chan struct{}, c *command.Command, own changeOrigin, isJudged, isAppend bool) (tree.Result, error) {
+func (m *Mount) submit(c *command.Command, own changeOrigin, isJudged, isAppend bool) (tree.Result, error) {
 	propose := m.proposeSave
 	if c.Expect != 0 && !isAppend { // the writer has named the version that it replaces
 		propose = m.proposeWrite
 	}
 	if !isJudged {
-		return propose(cancel, c, own)
+		return propose(c, own)
 	}
 	var before []byte
 	e, exists := m.cfg.Tree.Lookup(c.Path)
@@ -142,15 +142,15 @@ func (m *Mount) submit(cancel <-chan struct{}, c *command.Command, own changeOri
 		c.Expect = e.Version
 	}
 	c.Data = m.reveal(c.Path, c.Data, before)
-	if err := m.ask(cancel, c.UID, rights.Question{Path: c.Path, Old: before, New: c.Data}); err != nil {
+	if err := m.ask(c.UID, rights.Question{Path: c.Path, Old: before, New: c.Data}); err != nil {
 		return tree.Result{}, err
 	}
-	return propose(cancel, c, own)
+	return propose(c, own)
 }
 
 // mayGoOn has what is known of a save judged when lines are written, as shells do not look at
 // what close returns: an addition is known, and of a file that is written anew the beginning.
-func (m *Mount) mayGoOn(cancel <-chan struct{}, h *handle, off uint64, data []byte) error {
+func (m *Mount) mayGoOn(h *handle, off uint64, data []byte) error {
 	h.mu.Lock()
 	e, exists := m.cfg.Tree.Get(h.inode)
 	path, _ := m.pathOf(h)
@@ -166,7 +166,7 @@ func (m *Mount) mayGoOn(cancel <-chan struct{}, h *handle, off uint64, data []by
 		return nil
 	}
 	q.New = m.reveal(path, q.New, e.Data)
-	err := m.ask(cancel, h.uid, q)
+	err := m.ask(h.uid, q)
 	if err != nil {
 		h.mu.Lock()
 		defer h.mu.Unlock()

@@ -19,27 +19,27 @@ type rules struct {
 	vouched  review.Vouched
 	isStaged bool
 
-	send       func(cancel <-chan struct{}, c *command.Command, own changeOrigin) (tree.Result, error)
+	send       func(c *command.Command, own changeOrigin) (tree.Result, error)
 	invalidate func(inode uint64) // makes the kernel forget a file's attributes
 }
 
 // propose has a command applied and returns its result. While it waits, the
 // change counts as one that the local kernel makes itself if the kernel's own
 // view follows from the answer (see proposals).
-func (m *rules) propose(cancel <-chan struct{}, c *command.Command, own changeOrigin) (tree.Result, error) {
+func (m *rules) propose(c *command.Command, own changeOrigin) (tree.Result, error) {
 	if err := m.checkAllowed(c); err != nil {
 		return tree.Result{}, err
 	}
 	if err := m.checkRenameOver(c); err != nil {
 		return tree.Result{}, err
 	}
-	if err := m.keepFactsOverRename(cancel, c); err != nil {
+	if err := m.keepFactsOverRename(c); err != nil {
 		return tree.Result{}, err
 	}
 	if change := m.guestChangeOf(c); change != (guestChange{}) {
-		return m.proposeWithTrash(cancel, c, own, change)
+		return m.proposeWithTrash(c, own, change)
 	}
-	return m.proposeKept(cancel, c, own)
+	return m.proposeKept(c, own)
 }
 
 // checkAllowed refuses a command if the node has no quorum, or if the file is protected against it.

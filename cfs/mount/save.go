@@ -86,13 +86,13 @@ func (m *Mount) adopt(h *handle) {
 }
 
 // Write collects what is written.
-func (m *Mount) Write(cancel <-chan struct{}, in *fuse.WriteIn, data []byte) (uint32, fuse.Status) {
+func (m *Mount) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (uint32, fuse.Status) {
 	h, ok := m.handles.get(in.Fh)
 	if !ok {
 		return 0, fuse.EBADF
 	}
 	if h.isJudged {
-		if err := m.mayGoOn(cancel, h, in.Offset, data); err != nil {
+		if err := m.mayGoOn(h, in.Offset, data); err != nil {
 			return 0, m.statusOf(err)
 		}
 	}
@@ -260,7 +260,7 @@ func (m *Mount) pathOf(h *handle) (string, bool) {
 // every child of the writer, and in shells before the first byte is written.
 // What was written is saved when the process that opened the file has closed it,
 // and a file that was only emptied when everybody has.
-func (m *Mount) Flush(cancel <-chan struct{}, in *fuse.FlushIn) fuse.Status {
+func (m *Mount) Flush(_ <-chan struct{}, in *fuse.FlushIn) fuse.Status {
 	h, ok := m.handles.get(in.Fh)
 	if !ok {
 		return fuse.EBADF
@@ -285,16 +285,16 @@ func (m *Mount) Flush(cancel <-chan struct{}, in *fuse.FlushIn) fuse.Status {
 	if state != clean && (isOpen || state == truncated && at.IsHeld()) {
 		return fuse.OK
 	}
-	return m.statusOf(m.save(cancel, h, &in.InHeader))
+	return m.statusOf(m.save(h, &in.InHeader))
 }
 
 // Fsync saves at once; the content is on a majority's disks then.
-func (m *Mount) Fsync(cancel <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
+func (m *Mount) Fsync(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 	h, ok := m.handles.get(in.Fh)
 	if !ok {
 		return fuse.EBADF
 	}
-	return m.statusOf(m.save(cancel, h, &in.InHeader))
+	return m.statusOf(m.save(h, &in.InHeader))
 }
 
 // Release is called after the last descriptor is closed. Nobody sees an error
@@ -305,7 +305,7 @@ func (m *Mount) Release(_ <-chan struct{}, in *fuse.ReleaseIn) {
 	if !ok {
 		return
 	}
-	if err := m.save(nil, h, &in.InHeader); err != nil && !errors.Is(err, review.ErrRefused) {
+	if err := m.save(h, &in.InHeader); err != nil && !errors.Is(err, review.ErrRefused) {
 		m.cfg.Log.Error("save after close failed", "err", err)
 	}
 	if judge, ok := h.stream.(*users.Authorizer); ok {

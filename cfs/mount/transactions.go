@@ -9,6 +9,7 @@ import (
 
 	"etcpve/cfs/command"
 	"etcpve/cfs/format/clusterlog"
+	"etcpve/cfs/format/rights"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout/txdir"
@@ -41,7 +42,9 @@ func (m *Mount) newTransactions() *transaction.Store {
 			return m.judge().Problems(path, content)
 		},
 		Rules: m.rulesOn, Policy: m.cfg.Policy, Propose: m.proposeBatch, Refused: m.noteRefusal, Warn: m.warnOfTransaction,
-		Authorize: m.users.AskRollback,
+		Authorize: func(requester string, r rights.Rollback) (map[string]string, error) {
+			return m.users.AskRollback(m.ctx, requester, r)
+		},
 		IsOffline: func(node string) bool {
 			return slices.ContainsFunc(m.cluster().Nodes, func(n virtual.Member) bool { return n.Name == node && !n.Online })
 		},
@@ -78,7 +81,7 @@ func (m *Mount) rulesOn(stage *tree.Stage) transaction.Rules {
 		Node: m.cfg.Node, Writer: m.cfg.Writer, Tree: stage.Tree, Now: m.cfg.Now, Proposer: g.Proposer, Protect: g.Protect, Keeper: g.Keeper,
 		History: m.cfg.History, Log: slog.New(slog.DiscardHandler), Audit: func(e clusterlog.Entry) { warnings = append(warnings, e) },
 	}}
-	r.send = func(_ <-chan struct{}, c *command.Command, _ changeOrigin) (tree.Result, error) {
+	r.send = func(c *command.Command, _ changeOrigin) (tree.Result, error) {
 		result, err := g.Proposer.Propose(m.ctx, c)
 		if err == nil {
 			err = result.Err
@@ -89,11 +92,11 @@ func (m *Mount) rulesOn(stage *tree.Stage) transaction.Rules {
 		Apply: func(c *command.Command) (err error) {
 			switch {
 			case c.Op != command.Write:
-				_, err = r.propose(nil, c, originRemote)
+				_, err = r.propose(c, originRemote)
 			case c.Expect != 0:
-				_, err = r.proposeWrite(nil, c, originRemote)
+				_, err = r.proposeWrite(c, originRemote)
 			default:
-				_, err = r.proposeSave(nil, c, originRemote)
+				_, err = r.proposeSave(c, originRemote)
 			}
 			return err
 		},
@@ -113,12 +116,12 @@ const kernelPatience = 5 * time.Second
 
 // proposeBatch has a command applied whose changes the kernel does not see by itself. It is the one
 // request that waits for the queue, which it may because it holds no lock of a directory of the tree.
-func (m *Mount) proposeBatch(c *command.Command, by transaction.Caller) (tree.Result, error) {
+func (m *Mount) proposeBatch(c *command.Command) (tree.Result, error) {
 	if !m.cfg.Proposer.Quorate() {
 		return tree.Result{}, errNoQuorum
 	}
 	c.ID, c.Writer, c.Time = command.NewID(), m.cfg.Writer, m.cfg.Now().Unix()
-	r, err := m.order(by.Cancel, c, originRemote)
+	r, err := m.order(c, originRemote)
 	if err != nil {
 		return r, err
 	}

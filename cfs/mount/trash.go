@@ -58,22 +58,22 @@ func (m *rules) guestChangeOf(c *command.Command) (change guestChange) {
 // proposeWithTrash has a command applied that removes or creates a guest's file. A guest is in the
 // trash before its file goes, and the VMID is cleared, or the guest's memberships are back, before
 // a file comes. So neither depends on an agent, and a crash between two commits loses nothing.
-func (m *rules) proposeWithTrash(cancel <-chan struct{}, c *command.Command, own changeOrigin, change guestChange) (tree.Result, error) {
-	t := trashing{rules: m, cancel: cancel, cause: c}
+func (m *rules) proposeWithTrash(c *command.Command, own changeOrigin, change guestChange) (tree.Result, error) {
+	t := trashing{rules: m, cause: c}
 	restored, err := t.prepare(change)
-	if err == nil && restored != nil && m.keepFactsOfTrash(cancel, c, *restored) {
+	if err == nil && restored != nil && m.keepFactsOfTrash(c, *restored) {
 		own = originCollected // the kernel knows another size
 	}
 	var r tree.Result
 	if err == nil && change.arrives.VMID != 0 && restored == nil {
 		r, err = m.withKeeper(c, func() (tree.Result, error) { return t.createWithID(change.arrives.VMID, own) })
 	} else if err == nil {
-		r, err = m.proposeKept(cancel, c, own)
+		r, err = m.proposeKept(c, own)
 	}
 	if err == nil {
 		t.finish(restored)
 		t.warnIfReplaced(change)
-	} else if !isUncertain(err) {
+	} else if !errors.Is(err, errUncertain) {
 		t.revert()
 	}
 	return r, err
@@ -82,8 +82,7 @@ func (m *rules) proposeWithTrash(cancel <-chan struct{}, c *command.Command, own
 // trashing is the work in the trash for one command. Its changes have that command's author.
 type trashing struct {
 	*rules
-	cancel <-chan struct{}
-	cause  *command.Command
+	cause *command.Command
 
 	added  []trash.Entry
 	left   *trash.Entry // of the VMID that a renamed guest had
@@ -210,7 +209,7 @@ const warningPriority = 4
 
 func (t *trashing) apply(c command.Command) error {
 	c.ID, c.Node, c.Writer, c.UID, c.Time = command.NewID(), t.cause.Node, t.cfg.Writer, t.cause.UID, t.cfg.Now().Unix()
-	_, err := t.proposeKept(t.cancel, &c, originRemote)
+	_, err := t.proposeKept(&c, originRemote)
 	if errors.Is(err, tree.ErrNotExist) {
 		return errors.Join(err, fs.ErrNotExist)
 	}

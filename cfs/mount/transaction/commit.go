@@ -288,7 +288,7 @@ func (s *Store) propose(by Caller, build func(*staging) error) (index uint64, er
 		if err != nil || len(batch.Steps) == 0 {
 			return 0, err
 		}
-		switch r, err := s.Propose(batch, by); {
+		switch r, err := s.Propose(batch); {
 		case err == nil:
 			stage.rules.Committed()
 			return r.Index, nil

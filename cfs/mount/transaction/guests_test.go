@@ -39,7 +39,7 @@ func newCluster(t *testing.T) *cluster {
 			Committed: func() {},
 		}
 	}
-	c.Propose = func(batch *command.Command, _ Caller) (tree.Result, error) {
+	c.Propose = func(batch *command.Command) (tree.Result, error) {
 		x := c.Tree.Begin()
 		r, _ := x.Apply(c.Tree.Index()+1, batch)
 		x.Publish()

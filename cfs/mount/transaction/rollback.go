@@ -100,7 +100,7 @@ func (r *rollback) dropUnauthorized(by Caller) (denied []text.Error, err error) 
 	if err != nil {
 		return nil, err
 	}
-	reasons, err := r.Authorize(by.Cancel, requester, question)
+	reasons, err := r.Authorize(requester, question)
 	if err != nil {
 		return nil, fmt.Errorf("cannot check the privileges of %s: %w", requester, err)
 	}

@@ -16,14 +16,14 @@ func TestTheDeadlineKeepsWhatTheRequesterMayNoLongerChange(t *testing.T) {
 	c.save(files{vm: "memory: 32\n", "datacenter.cfg": "keyboard: de\n"})
 	c.requester = "joe@pve"
 	c.saveUnconfirmed(files{vm: "memory: 64\n", "firewall/100.fw": "[OPTIONS]\nenable: 1\n", "datacenter.cfg": "keyboard: fr\n"})
-	c.Authorize = func(<-chan struct{}, string, rights.Rollback) (map[string]string, error) {
+	c.Authorize = func(string, rights.Rollback) (map[string]string, error) {
 		return nil, errors.New("no agent")
 	}
 	c.now = c.now.Add(time.Minute)
 	if c.rollBackDue(); !c.IsPending("a") {
 		t.Fatalf("the transaction has ended without a check: %q", c.warnings)
 	}
-	c.Authorize = func(_ <-chan struct{}, requester string, r rights.Rollback) (map[string]string, error) {
+	c.Authorize = func(requester string, r rights.Rollback) (map[string]string, error) {
 		if requester != "joe@pve" || len(r.Changes) != 3 {
 			t.Errorf("asked for %s and %d changes, want joe@pve and 3", requester, len(r.Changes))
 		}
@@ -46,7 +46,7 @@ func TestTheRequesterIsJudgedByTheRightsThatTheRollbackReturns(t *testing.T) {
 	c.saveUnconfirmed(files{"user.cfg": users + other})
 	c.save(files{"user.cfg": users})
 	var asked string
-	c.Authorize = func(_ <-chan struct{}, _ string, r rights.Rollback) (map[string]string, error) {
+	c.Authorize = func(_ string, r rights.Rollback) (map[string]string, error) {
 		asked = string(r.Users)
 		return nil, nil
 	}

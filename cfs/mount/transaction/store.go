@@ -32,7 +32,7 @@ const (
 type Caller struct {
 	Node   string // as in a command: the node's name, and behind a blank the user, if that is not root
 	UID    uint32
-	Cancel <-chan struct{} // closed when the caller stops waiting; may be nil
+	Cancel <-chan struct{} // closed when the reader of a plan gets a signal; may be nil
 }
 
 // user returns the user or token for whom the caller acts, or "" for root.
@@ -63,11 +63,11 @@ type Config struct {
 	Syntax  func(from, path string, content []byte) []text.Error
 	Rules   func(*tree.Stage) Rules
 	Policy  func(context.Context, Review) error
-	Propose func(c *command.Command, by Caller) (tree.Result, error) // a refusal by the tree is an error too
+	Propose func(c *command.Command) (tree.Result, error) // a refusal by the tree is an error too
 	Refused func(by Caller, reasons []text.Error)
 	Warn    func(message string) // adds a line to the cluster log
 	// Authorize returns why a user could no longer make changes, by their paths. An error says that nobody can tell now.
-	Authorize func(cancel <-chan struct{}, requester string, r rights.Rollback) (map[string]string, error)
+	Authorize func(requester string, r rights.Rollback) (map[string]string, error)
 }
 
 // A Store holds the transactions of a node. It is safe for concurrent use.

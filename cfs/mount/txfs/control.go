@@ -62,7 +62,7 @@ func (f *FS) controlAt(p txPath) (control, bool) {
 		return readOnly(func(by transaction.Caller) ([]byte, error) { return t.Check(f.cfg.Context, by), nil })
 	case txdir.Reset:
 		return control{mode: 0o200, open: func(transaction.Caller, uint32) (*handle, error) {
-			return &handle{write: func(_ <-chan struct{}, _ *fuse.WriteIn, data []byte) error { return t.Reset(data) }}, nil
+			return &handle{write: func(_ *fuse.WriteIn, data []byte) error { return t.Reset(data) }}, nil
 		}}, true
 	case txdir.Commit:
 		return control{mode: 0o600, open: func(transaction.Caller, uint32) (*handle, error) { return f.openCommit(t), nil }}, true
@@ -122,7 +122,7 @@ func openSetting(t *transaction.Transaction, name string, flags uint32) (*handle
 		}
 	}
 	b := &buffer{data: t.Setting(name)}
-	return &handle{read: reader(b.get), write: func(_ <-chan struct{}, in *fuse.WriteIn, chunk []byte) error {
+	return &handle{read: reader(b.get), write: func(in *fuse.WriteIn, chunk []byte) error {
 		offset := in.Offset
 		if flags&unix.O_APPEND != 0 {
 			offset = uint64(len(b.get()))
@@ -139,10 +139,8 @@ func openSetting(t *transaction.Transaction, name string, flags uint32) (*handle
 // Unlike a rename, this does not keep others out of .tx meanwhile.
 func (f *FS) openCommit(t *transaction.Transaction) *handle {
 	b := &buffer{}
-	return &handle{read: reader(b.get), write: func(cancel <-chan struct{}, in *fuse.WriteIn, _ []byte) error {
-		by := f.cfg.Caller(&in.InHeader)
-		by.Cancel = cancel
-		index, err := t.Commit(f.cfg.Context, by)
+	return &handle{read: reader(b.get), write: func(in *fuse.WriteIn, _ []byte) error {
+		index, err := t.Commit(f.cfg.Context, f.cfg.Caller(&in.InHeader))
 		if errors.Is(err, syscall.EAGAIN) { // after which runtimes wait and write again
 			return syscall.ESTALE
 		}

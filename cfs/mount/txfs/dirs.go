@@ -161,7 +161,7 @@ func (f *FS) Rename(cancel <-chan struct{}, in *fuse.RenameIn, oldName, newName 
 	case from.readOnly || to.readOnly:
 		err = syscall.EROFS
 	case isInTop && in.NodeId == in.Newdir:
-		err = f.finish(cancel, &in.InHeader, from, newName)
+		err = f.finish(&in.InHeader, from, newName)
 	case isInTop: // mv would copy the whole tree, and then empty the transaction
 		err = syscall.EPERM
 	case fromErr != nil || err != nil || from.tx != to.tx:
@@ -177,9 +177,8 @@ func (f *FS) Rename(cancel <-chan struct{}, in *fuse.RenameIn, oldName, newName 
 }
 
 // finish does what the new name of a transaction asks for.
-func (f *FS) finish(cancel <-chan struct{}, in *fuse.InHeader, from txPath, newName string) error {
+func (f *FS) finish(in *fuse.InHeader, from txPath, newName string) error {
 	by := f.cfg.Caller(in)
-	by.Cancel = cancel
 	switch pending, isPending := strings.CutSuffix(from.path, txdir.PendingEnding); {
 	case from.tx != nil && newName == from.tx.Name+txdir.CommitEnding:
 		_, err := from.tx.Commit(f.cfg.Context, by)

@@ -12,7 +12,7 @@ import (
 // A handle is an open file. A function that it lacks is not allowed.
 type handle struct {
 	read  func(cancel <-chan struct{}, offset uint64, size int) ([]byte, error)
-	write func(cancel <-chan struct{}, in *fuse.WriteIn, data []byte) error
+	write func(in *fuse.WriteIn, data []byte) error
 	close func()
 	flags uint32
 }
@@ -58,7 +58,7 @@ func (f *FS) open(cancel <-chan struct{}, in *fuse.InHeader, p txPath, flags uin
 	if file, err = p.tx.Edit(p.path, how); err != nil {
 		return nil, nil, err
 	}
-	return &handle{read: reader(file.Content), write: func(_ <-chan struct{}, in *fuse.WriteIn, data []byte) error {
+	return &handle{read: reader(file.Content), write: func(in *fuse.WriteIn, data []byte) error {
 		return file.Write(in.Offset, data, flags&unix.O_APPEND != 0)
 	}}, file, nil
 }
@@ -143,7 +143,7 @@ func (f *FS) Write(cancel <-chan struct{}, in *fuse.WriteIn, data []byte) (uint3
 	if h.write == nil {
 		return 0, fuse.EBADF
 	}
-	if err := h.write(cancel, in, data); err != nil {
+	if err := h.write(in, data); err != nil {
 		return 0, f.status(err)
 	}
 	return uint32(len(data)), fuse.OK

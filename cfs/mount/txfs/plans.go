@@ -67,7 +67,7 @@ func (p *plans) openRequests() *handle {
 func (p *plans) openAnswer(serial string) *handle {
 	b := &buffer{}
 	return &handle{
-		write: func(_ <-chan struct{}, in *fuse.WriteIn, chunk []byte) error {
+		write: func(in *fuse.WriteIn, chunk []byte) error {
 			_, err := b.write(in.Offset, chunk)
 			return err
 		},

@@ -7,6 +7,7 @@ package users
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -121,9 +122,9 @@ func (u *Users) learn(a rights.Answer) {
 }
 
 // Ask has the judge decide whether a user may save something. It returns why not, or nil.
-func (u *Users) Ask(cancel <-chan struct{}, uid uint32, q rights.Question) error {
+func (u *Users) Ask(ctx context.Context, uid uint32, q rights.Question) error {
 	q.User = u.Name(uid)
-	a, err := u.ask(cancel, q)
+	a, err := u.ask(ctx, q)
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: %s: %w", ErrDenied, q.Path, err)
@@ -134,15 +135,15 @@ func (u *Users) Ask(cancel <-chan struct{}, uid uint32, q rights.Question) error
 }
 
 // AskRollback returns why a user or token could no longer make the changes of a transaction, by their paths.
-func (u *Users) AskRollback(cancel <-chan struct{}, requester string, r rights.Rollback) (map[string]string, error) {
-	a, err := u.ask(cancel, rights.Question{User: requester, Rollback: &r})
+func (u *Users) AskRollback(ctx context.Context, requester string, r rights.Rollback) (map[string]string, error) {
+	a, err := u.ask(ctx, rights.Question{User: requester, Rollback: &r})
 	if err == nil && a.Refused != "" {
 		err = errors.New(a.Refused)
 	}
 	return a.RefusedChanges, err
 }
 
-func (u *Users) ask(cancel <-chan struct{}, q rights.Question) (a rights.Answer, err error) {
+func (u *Users) ask(ctx context.Context, q rights.Question) (a rights.Answer, err error) {
 	answer := make(chan rights.Answer, 1)
 	u.mu.Lock()
 	judge := u.judge
@@ -166,8 +167,8 @@ func (u *Users) ask(cancel <-chan struct{}, q rights.Question) (a rights.Answer,
 		return a, nil
 	case <-time.After(patience):
 		return a, errors.New("the users agent, which checks file permissions for users other than root, does not answer")
-	case <-cancel:
-		return a, errors.New("interrupted")
+	case <-ctx.Done():
+		return a, errors.New("the file system is being unmounted")
 	}
 }
 

@@ -65,7 +65,7 @@ func TestAJudgeIsBelievedWhileItIsThere(t *testing.T) {
 	if j.Close(); u.Bits("a/f") != 0 || u.May(7, "a/f") != 0 || len(told) != 4 {
 		t.Errorf("without a judge somebody may something; told of %v", told)
 	}
-	if err := u.Ask(nil, 7, rights.Question{Path: "a/f"}); !errors.Is(err, ErrDenied) {
+	if err := u.Ask(t.Context(), 7, rights.Question{Path: "a/f"}); !errors.Is(err, ErrDenied) {
 		t.Errorf("without a judge: %v", err)
 	}
 	if j.Write([]byte("no JSON\n")) == nil {
@@ -116,13 +116,13 @@ func TestAQuestionHasAnAnswerOrIsDenied(t *testing.T) {
 				}
 			}
 		}()
-		if err := u.Ask(nil, 7, rights.Question{Path: "a/f", New: []byte("good")}); err != nil {
+		if err := u.Ask(t.Context(), 7, rights.Question{Path: "a/f", New: []byte("good")}); err != nil {
 			t.Error(err)
 		}
-		if err := u.Ask(nil, 7, rights.Question{Path: "a/f", Old: []byte{}, New: []byte("good")}); !errors.Is(err, ErrDenied) || !strings.Contains(err.Error(), "why not") {
+		if err := u.Ask(t.Context(), 7, rights.Question{Path: "a/f", Old: []byte{}, New: []byte("good")}); !errors.Is(err, ErrDenied) || !strings.Contains(err.Error(), "why not") {
 			t.Error(err)
 		}
-		if err := u.Ask(nil, 7, rights.Question{Path: "a/f"}); !errors.Is(err, ErrDenied) { // nobody reads any more
+		if err := u.Ask(t.Context(), 7, rights.Question{Path: "a/f"}); !errors.Is(err, ErrDenied) { // nobody reads any more
 			t.Error(err)
 		}
 	})
