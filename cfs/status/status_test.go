@@ -60,7 +60,7 @@ func TestValuesDieInTime(t *testing.T) {
 		t.Errorf("documents: %v", l)
 	}
 	s.DropNode("a")
-	if l := s.Snapshot(); len(l) != 0 {
+	if l := s.Since("a", Position{}).Values; len(l) != 0 {
 		t.Errorf("a dropped node still says %v", l)
 	}
 }

@@ -2,7 +2,7 @@
 // the cluster log and agent status.
 //
 // A value belongs to the node that set it, the highest counter wins, and it expires by timeout or
-// with its node. The store does no I/O: the transport calls Snapshot and Merge.
+// with its node. The store does no I/O: the transport calls Since and Apply, or Merge for single values.
 package status
 
 import (
@@ -10,6 +10,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -85,18 +86,20 @@ type Store struct {
 	node string
 	now  func() time.Time
 	tell func(Value)
+	run  uint64 // see Position
 
-	mu      sync.Mutex      // guards what follows
-	values  map[Kind]byKey  // apart, so that a list of one kind does not visit the guests' reports
-	held    map[string]int  // how many values each node has
-	counter uint64          // the highest ever given out here
-	changes map[Kind]uint64 // how many there were
-	bytes   map[Kind]int    // see Bytes
+	mu      sync.Mutex        // guards what follows
+	values  map[Kind]byKey    // apart, so that a list of one kind does not visit the guests' reports
+	owners  map[string]*owner // by node
+	counter uint64            // the highest ever given out here
+	changes map[Kind]uint64   // how many there were
+	bytes   map[Kind]int      // see Bytes
 }
 
 // New returns an empty store of the given node.
 func New(node string, now func() time.Time) *Store {
-	return &Store{node: node, now: now, values: map[Kind]byKey{}, held: map[string]int{}, changes: map[Kind]uint64{}, bytes: map[Kind]int{}}
+	return &Store{node: node, now: now, run: uint64(rand.Uint32()) + 1,
+		values: map[Kind]byKey{}, owners: map[string]*owner{}, changes: map[Kind]uint64{}, bytes: map[Kind]int{}}
 }
 
 // OnSet has do told every value that this node sets from then on, so that it
@@ -127,7 +130,7 @@ func (s *Store) set(kind Kind, key string, data []byte) (Value, error) {
 		v.Data = []byte{}
 	}
 	old, known := s.get(v.topic(), s.node)
-	if !known && s.held[s.node] >= maxValues {
+	if !known && s.isFull(s.node) {
 		return Value{}, fmt.Errorf("status: %s: %w", key, ErrFull)
 	}
 	// A restarted node must not fall behind what the others still remember of
@@ -218,7 +221,7 @@ func (s *Store) put(v Value) {
 		s.values[v.Kind] = byKey{}
 	}
 	s.values[v.Kind][v.Key] = append(s.values[v.Kind][v.Key], v)
-	s.held[v.Node]++
+	s.ownerOf(v.Node).counters[v.topic()] = v.Counter
 	s.bytes[v.Kind] += v.line()
 	s.changes[v.Kind]++
 }
@@ -236,19 +239,21 @@ func (s *Store) drop(t topic, node string) {
 	if len(keys[t.key]) == 0 {
 		delete(keys, t.key)
 	}
-	if s.held[node]--; s.held[node] == 0 {
-		delete(s.held, node)
-	}
+	delete(s.owners[node].counters, t)
 }
 
 // Merge takes over what other nodes said and returns the values that were news.
 func (s *Store) Merge(values []Value) (news []Value) {
-	now := s.now().Unix()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	return s.merge(values)
+}
+
+func (s *Store) merge(values []Value) (news []Value) {
+	now := s.now().Unix()
 	for _, v := range values {
 		old, known := s.get(v.topic(), v.Node)
-		full := !known && s.held[v.Node] >= maxValues
+		full := !known && s.isFull(v.Node)
 		if v.Counter <= old.Counter || v.Expires < now || len(v.Data) > MaxValue || full {
 			continue
 		}
@@ -258,21 +263,14 @@ func (s *Store) Merge(values []Value) (news []Value) {
 	return news
 }
 
-// Snapshot returns every value, taken-back ones included, in a stable order.
-func (s *Store) Snapshot() (all []Value) {
-	s.Each(func(v Value) { all = append(all, v) })
-	return sorted(all)
-}
-
 // DropNode forgets everything a node said.
 func (s *Store) DropNode(node string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for kind, keys := range s.values {
-		for key := range keys {
-			s.drop(topic{kind, key}, node)
-		}
+	for t := range s.ownerOf(node).counters {
+		s.drop(t, node)
 	}
+	delete(s.owners, node)
 }
 
 // List returns the live values of one kind, ordered by key and node.

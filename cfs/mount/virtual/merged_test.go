@@ -33,7 +33,7 @@ func TestStatusOfASharedFileDoesNotDependOnWhoWroteLast(t *testing.T) {
 	if err := n2.Write(path, []byte(own["n2"])); err != nil {
 		t.Fatal(err)
 	}
-	n1.Store.Merge(n2.Store.Snapshot())
+	n1.Store.Apply(n2.Store.Since("n2", status.Position{}))
 	if err := n1.Write(path, []byte(own["n1"])); err != nil {
 		t.Fatal(err)
 	}

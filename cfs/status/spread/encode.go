@@ -7,13 +7,14 @@ import (
 	"etcpve/cfs/status"
 )
 
-// A message begins with one of these.
+// A message begins with one of these. Readers ignore bytes after the last field that they know, and
+// take missing positions and sums at the end for zero. That asks for everything, and promises nothing.
 const (
 	aValue   byte = iota + 1 // news: one value
 	anEntry                  // news: one entry of the cluster log
-	aNotice                  // news: a value too large for news exists
+	aNotice                  // news: its sender has values or entries that can be fetched
 	aDigest                  // state: what its sender knows
-	aRequest                 // asks for the values of nodes, or for the log
+	aRequest                 // asks for the values of a node since a position, or for the log
 	anAnswer                 // values and log entries
 )
 
@@ -50,6 +51,11 @@ func (w *writer) value(v status.Value) {
 	w.b = append(w.b, v.Data...)
 }
 
+func (w *writer) position(p status.Position) {
+	w.number(p.Run)
+	w.number(p.Counter)
+}
+
 func (w *writer) entry(e status.LogEntry) {
 	for _, n := range []uint64{uint64(e.UID), uint64(e.Time), uint64(e.Priority), uint64(e.PID)} {
 		w.number(n)
@@ -74,6 +80,18 @@ func (r *reader) number() uint64 {
 	}
 	r.b = r.b[size:]
 	return n
+}
+
+// optional reads a number that may be missing at the end of a message.
+func (r *reader) optional() uint64 {
+	if len(r.b) == 0 {
+		return 0
+	}
+	return r.number()
+}
+
+func (r *reader) position() status.Position {
+	return status.Position{Run: r.optional(), Counter: r.optional()}
 }
 
 func (r *reader) bytes(limit uint64) []byte {
@@ -129,4 +147,44 @@ func (r *reader) entry() (e status.LogEntry) {
 	e.PID = int(r.number())
 	e.Tag, e.Node, e.User, e.Message = r.text(), r.text(), r.text(), r.text()
 	return e
+}
+
+// An answer is the reply to a request: changes of one node's values, or entries of the log.
+type answer struct {
+	values  []status.Value
+	entries []status.LogEntry
+	upTo    status.Position // see status.Changes
+	hasMore bool            // later changes did not fit
+}
+
+func (a answer) encode() []byte {
+	w := writer{b: []byte{anAnswer}}
+	w.number(uint64(len(a.values)))
+	for _, v := range a.values {
+		w.value(v)
+	}
+	w.number(uint64(len(a.entries)))
+	for _, e := range a.entries {
+		w.entry(e)
+	}
+	w.position(a.upTo)
+	if a.hasMore {
+		w.number(1)
+	}
+	return w.b
+}
+
+func decodeAnswer(message []byte) (a answer, err error) {
+	if len(message) == 0 || message[0] != anAnswer {
+		return a, errMalformed
+	}
+	r := reader{b: message[1:]}
+	for n := r.count(); n > 0 && r.err == nil; n-- {
+		a.values = append(a.values, r.value())
+	}
+	for n := r.count(); n > 0 && r.err == nil; n-- {
+		a.entries = append(a.entries, r.entry())
+	}
+	a.upTo, a.hasMore = r.position(), r.optional() != 0
+	return a, r.err
 }

@@ -1,25 +1,23 @@
 // Package spread distributes node status between the nodes.
 //
-// Small values and log entries travel by gossip; large ones are announced and then fetched. Every
-// few seconds two nodes compare their state and fetch what they lack. Package status stores the
-// values.
+// Small values and log entries travel by gossip. Samples and large values are announced, and each node
+// fetches those that have changed since its last fetch. Every few seconds two nodes compare digests,
+// which finds what gossip has lost. Package status stores the values.
 package spread
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"hash/fnv"
 	"log/slog"
 	"maps"
 	"slices"
-	"time"
 
 	"etcpve/cfs/status"
 )
 
-// askTimeout bounds one question to a peer.
-const askTimeout = 10 * time.Second
+// theLog stands for the cluster log where a message names the node whose values it is about.
+const theLog = ""
 
 // Gossip tells all nodes something small; an error means that it is too large.
 type Gossip interface {
@@ -40,12 +38,6 @@ type Spreader struct {
 	logger *slog.Logger
 }
 
-// A lack is something that a peer has and this node has not.
-type lack struct {
-	peer string // whom to ask
-	node string // whose values; "" is the cluster log
-}
-
 // New returns the part of the named node. Values of nodes that are not alive are not
 // taken: who repeats what a dead node once said does not speak for it. Nothing is asked
 // before Run.
@@ -53,17 +45,17 @@ func New(node string, store *status.Store, log *status.Log, alive func(node stri
 	return &Spreader{node: node, store: store, log: log, alive: alive, ask: ask, lacks: make(chan lack, 256), logger: logger}
 }
 
-// Value tells the others a value that this node has just set.
+// Value tells the others a value that this node has just set. Samples are only announced: each is
+// replaced every ten seconds, and gossip would send it to every node about ten times.
 func (s *Spreader) Value(g Gossip, v status.Value) {
-	w := writer{b: []byte{aValue}}
-	w.value(v)
-	subject := subjectOf(v)
-	if g.Spread(subject, w.b) == nil {
-		return
+	if v.Kind != status.RRD {
+		w := writer{b: []byte{aValue}}
+		w.value(v)
+		if g.Spread(subjectOf(v), w.b) == nil {
+			return
+		}
 	}
-	w = writer{b: []byte{aNotice}}
-	w.text(v.Node)
-	s.spread(g, subject, w.b)
+	s.announce(g, s.node, s.store.Position(s.node))
 }
 
 // subjectOf is what a later value of the same owner replaces.
@@ -76,20 +68,19 @@ func subjectOfEntry(e status.LogEntry) string { return fmt.Sprint("log ", e.Node
 func (s *Spreader) Entry(g Gossip, e status.LogEntry) {
 	w := writer{b: []byte{anEntry}}
 	w.entry(e)
-	subject := subjectOfEntry(e)
-	if g.Spread(subject, w.b) == nil {
-		return
+	if g.Spread(subjectOfEntry(e), w.b) != nil {
+		s.announce(g, theLog, status.Position{})
 	}
-	w = writer{b: []byte{aNotice}}
-	w.text("")
-	s.spread(g, subject, w.b)
 }
 
-func (s *Spreader) spread(g Gossip, subject string, body []byte) {
-	w := writer{}
+// announce tells the others that this node has the values of a node up to a position, or new entries of the log.
+func (s *Spreader) announce(g Gossip, node string, upTo status.Position) {
+	w := writer{b: []byte{aNotice}}
+	w.text(node)
 	w.text(s.node)
-	if err := g.Spread(subject, append(body, w.b...)); err != nil {
-		s.logger.Warn("cannot send the status to other nodes", "key", subject, "err", err)
+	w.position(upTo)
+	if err := g.Spread("here "+node, w.b); err != nil {
+		s.logger.Warn("cannot send the status to other nodes", "node", node, "err", err)
 	}
 }
 
@@ -102,15 +93,15 @@ func (s *Spreader) News(body []byte) (subject string, news bool) {
 	r := reader{b: body[1:]}
 	switch body[0] {
 	case aValue:
-		if v := r.value(); r.err == nil {
-			return subjectOf(v), len(s.take([]status.Value{v})) > 0
+		if v := r.value(); r.err == nil && s.isAccepted(v.Node) {
+			return subjectOf(v), len(s.store.Merge([]status.Value{v})) > 0
 		}
 	case anEntry:
 		if e := r.entry(); r.err == nil {
 			return subjectOfEntry(e), len(s.log.Merge([]status.LogEntry{e})) > 0
 		}
 	case aNotice:
-		if l := (lack{node: r.text(), peer: r.text()}); r.err == nil {
+		if l := (lack{source{node: r.text(), peer: r.text()}, r.position()}); r.err == nil {
 			s.want(l)
 		}
 	}
@@ -144,7 +135,7 @@ func (s *Spreader) Merge(state []byte) {
 			return
 		}
 		if own[node] != digest {
-			s.want(lack{peer, node})
+			s.want(lack{source: source{peer, node}})
 		}
 	}
 }
@@ -162,13 +153,17 @@ func (s *Spreader) digests() map[string]uint64 {
 		sums[v.Node] ^= hash(w.b)
 	})
 	for _, e := range s.log.Entries() {
-		w := writer{}
-		w.text(e.Node)
-		w.number(uint64(e.UID))
-		w.number(uint64(e.Time))
-		sums[""] ^= hash(w.b)
+		sums[theLog] ^= hashOfEntry(e)
 	}
 	return sums
+}
+
+func hashOfEntry(e status.LogEntry) uint64 {
+	w := writer{}
+	w.text(e.Node)
+	w.number(uint64(e.UID))
+	w.number(uint64(e.Time))
+	return hash(w.b)
 }
 
 func hash(b []byte) uint64 {
@@ -177,124 +172,5 @@ func hash(b []byte) uint64 {
 	return h.Sum64()
 }
 
-// want notes a lack; when too many are waiting, the next comparison finds it again.
-func (s *Spreader) want(l lack) {
-	if l.peer == s.node || l.node == s.node {
-		return
-	}
-	select {
-	case s.lacks <- l:
-	default:
-	}
-}
-
-// Run asks for what this node lacks until ctx ends, and tells the others that it
-// can be had here too.
-func (s *Spreader) Run(ctx context.Context, g Gossip) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case l := <-s.lacks:
-			news, err := s.fetch(ctx, l)
-			if err != nil {
-				s.logger.Debug("cannot fetch the status from other nodes", "node", l.peer, "err", err)
-			}
-			if news {
-				w := writer{b: []byte{aNotice}}
-				w.text(l.node)
-				s.spread(g, "here "+l.node, w.b)
-			}
-		}
-	}
-}
-
-func (s *Spreader) fetch(ctx context.Context, l lack) (news bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	w := writer{b: []byte{aRequest}}
-	w.text(l.node)
-	answer, err := s.ask(ctx, l.peer, w.b)
-	if err != nil {
-		return false, err
-	}
-	values, entries, err := decode(answer)
-	if err != nil {
-		return false, err
-	}
-	fresh := s.take(values)
-	told := s.log.Merge(entries)
-	return len(fresh)+len(told) > 0, nil
-}
-
-// take keeps what others say of themselves and returns what was news.
-func (s *Spreader) take(values []status.Value) (news []status.Value) {
-	return s.store.Merge(slices.DeleteFunc(values, func(v status.Value) bool { return v.Node == s.node || !s.alive(v.Node) }))
-}
-
-// Came says that a node answers from now on. Its values are fetched from source, which may be itself.
-func (s *Spreader) Came(node, source string) { s.want(lack{peer: source, node: node}) }
-
-// maxAnswer keeps an answer within what one message may carry.
-const maxAnswer = 4<<20 - 64<<10
-
-// Answer replies to another node's request with the values of the node it names,
-// newest first as far as they fit, or with the log.
-func (s *Spreader) Answer(request []byte) ([]byte, error) {
-	if len(request) == 0 || request[0] != aRequest {
-		return nil, errMalformed
-	}
-	r := reader{b: request[1:]}
-	node := r.text()
-	if r.err != nil {
-		return nil, r.err
-	}
-	var values []status.Value
-	var entries []status.LogEntry
-	if node == "" {
-		entries = s.log.Entries()
-	} else {
-		values = slices.DeleteFunc(s.store.Snapshot(), func(v status.Value) bool { return v.Node != node })
-	}
-	return encode(values, entries), nil
-}
-
-func encode(values []status.Value, entries []status.LogEntry) []byte {
-	slices.SortFunc(values, func(a, b status.Value) int { return cmp.Compare(b.Counter, a.Counter) })
-	body, n := writer{}, 0
-	for _, v := range values {
-		if len(body.b)+len(v.Data)+len(v.Key) > maxAnswer {
-			break
-		}
-		body.value(v)
-		n++
-	}
-	w := writer{b: []byte{anAnswer}}
-	w.number(uint64(n))
-	w.b = append(w.b, body.b...)
-	w.number(uint64(len(entries)))
-	for _, e := range entries {
-		w.entry(e)
-	}
-	return w.b
-}
-
-func decode(answer []byte) (values []status.Value, entries []status.LogEntry, err error) {
-	if len(answer) == 0 || answer[0] != anAnswer {
-		return nil, nil, errMalformed
-	}
-	r := reader{b: answer[1:]}
-	for range r.count() {
-		values = append(values, r.value())
-		if r.err != nil {
-			return nil, nil, r.err
-		}
-	}
-	for range r.count() {
-		entries = append(entries, r.entry())
-		if r.err != nil {
-			return nil, nil, r.err
-		}
-	}
-	return values, entries, r.err
-}
+// isAccepted reports whether this node takes the values of a node from others.
+func (s *Spreader) isAccepted(node string) bool { return node != s.node && s.alive(node) }

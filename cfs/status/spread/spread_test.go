@@ -19,6 +19,8 @@ type node struct {
 	log   *status.Log
 	part  *Spreader
 	dead  map[string]bool // whom it knows not to answer
+
+	fetched []answer // by catchUp
 }
 
 // A town is some nodes that can ask each other.
@@ -27,7 +29,10 @@ type town map[string]*node
 func (t town) add(name string) *node {
 	n := &node{store: status.New(name, time.Now), log: &status.Log{}, dead: map[string]bool{}}
 	n.part = New(name, n.store, n.log, func(node string) bool { return !n.dead[node] }, func(_ context.Context, peer string, body []byte) ([]byte, error) {
-		return t[peer].part.Answer(body)
+		message, err := t[peer].part.Answer(body)
+		a, _ := decodeAnswer(message) // the part reports a malformed one
+		n.fetched = append(n.fetched, a)
+		return message, err
 	}, slog.New(slog.DiscardHandler))
 	t[name] = n
 	return n
@@ -51,10 +56,14 @@ func (h heard) Spread(_ string, body []byte) error {
 func (n *node) catchUp(t *testing.T) {
 	t.Helper()
 	for len(n.part.lacks) > 0 {
-		if _, err := n.part.fetch(t.Context(), <-n.part.lacks); err != nil {
+		if err := n.part.fetch(t.Context(), heard{n.part, 1200}, (<-n.part.lacks).source); err != nil {
 			t.Fatal(err)
 		}
 	}
+}
+
+func (n *node) valuesOf(owner string) []status.Value {
+	return n.store.Since(owner, status.Position{}).Values
 }
 
 func (n *node) set(t *testing.T, key string, data []byte) status.Value {
@@ -93,7 +102,7 @@ func TestANewcomerLearnsEverythingFromOneNode(t *testing.T) {
 	c := nodes.add("c")
 	c.part.Merge(b.part.State())
 	c.catchUp(t)
-	if got, want := c.store.Snapshot(), a.store.Snapshot(); !reflect.DeepEqual(got, want) {
+	if got, want := c.valuesOf("a"), a.valuesOf("a"); !reflect.DeepEqual(got, want) {
 		t.Errorf("c knows %d values, a said %d", len(got), len(want))
 	}
 	if len(c.log.Entries()) != 1 {
@@ -166,7 +175,7 @@ func FuzzMessages(f *testing.F) {
 	w.value(v)
 	f.Add(w.b)
 	f.Add(a.part.State())
-	f.Add(encode([]status.Value{v}, []status.LogEntry{{Node: "a"}}))
+	f.Add(answer{[]status.Value{v}, []status.LogEntry{{Node: "a"}}, a.store.Position("a"), true}.encode())
 	f.Fuzz(func(t *testing.T, body []byte) {
 		n := town{}.add("z")
 		n.part.News(body)
@@ -174,9 +183,9 @@ func FuzzMessages(f *testing.F) {
 		if _, err := n.part.Answer(body); err != nil && !errors.Is(err, errMalformed) {
 			t.Error(err)
 		}
-		if values, entries, err := decode(body); err == nil {
-			n.store.Merge(values)
-			n.log.Merge(entries)
+		if a, err := decodeAnswer(body); err == nil {
+			n.store.Apply(status.Changes{Node: "a", To: a.upTo, Values: a.values})
+			n.log.Merge(a.entries)
 		}
 	})
 }
