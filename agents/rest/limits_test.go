@@ -65,7 +65,10 @@ func TestConnectionsAreLimited(t *testing.T) {
 	go func() { done <- fronttest.Serve(t.Context(), l, port, a.Certificate, a.Serve) }()
 	t.Cleanup(func() { tree.Must(<-done) })
 	s := &resttest.Server{Address: l.Addr().String()}
-	first, second := dial(t, s), dial(t, s)
+	first := tls.Client(dial(t, s), &tls.Config{InsecureSkipVerify: true})
+	_, err = fmt.Fprint(first, "GET /api2/json/version HTTP/1.1\r\n")
+	tree.Must(err)
+	second := dial(t, s)
 	served := make(chan error, 1)
 	go func() { served <- tls.Client(second, &tls.Config{InsecureSkipVerify: true}).Handshake() }()
 	select {
@@ -75,6 +78,27 @@ func TestConnectionsAreLimited(t *testing.T) {
 		first.Close()
 		if err := <-served; err != nil {
 			t.Error(err)
+		}
+	}
+}
+
+// TestIdleConnectionsShutOutNobody opens more connections than the port has room for, and closes none.
+func TestIdleConnectionsShutOutNobody(t *testing.T) {
+	s := resttest.NewTree(t).Serve(methods())
+	get := func(c net.Conn) error {
+		if _, err := fmt.Fprint(c, "GET /api2/json/version HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil {
+			return err
+		}
+		response, err := http.ReadResponse(bufio.NewReader(c), nil)
+		if err != nil {
+			return err
+		}
+		return response.Body.Close()
+	}
+	config := &tls.Config{InsecureSkipVerify: true, ClientSessionCache: tls.NewLRUClientSessionCache(1), CurvePreferences: []tls.CurveID{tls.X25519}}
+	for i := range rest.Port("").MaxConns + 10 {
+		if err := get(tls.Client(dial(t, s), config)); err != nil {
+			t.Fatalf("connection %d: %v", i+1, err)
 		}
 	}
 }

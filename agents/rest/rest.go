@@ -87,6 +87,7 @@ func (a *Agent) Serve(ctx context.Context, l net.Listener) error {
 		ErrorLog:    slog.NewLogLogger(a.Log.Handler(), slog.LevelDebug), // callers that give up are no news
 		BaseContext: func(net.Listener) context.Context { return ctx },
 		ConnContext: keep,
+		ConnState:   Port(a.Socket).LimitIdle(a.Log),
 		Protocols:   new(http.Protocols),
 	}
 	// A connection that goes on in another protocol begins as a request of HTTP/1.1.

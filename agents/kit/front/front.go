@@ -43,6 +43,8 @@ const (
 	// lingerTimeout is how long a client may go on sending after the server has finished. To close
 	// at once would reset the connection, and could discard the last response.
 	lingerTimeout = time.Second
+	// unusedGrace is how long a client may take to begin while others wait for its place.
+	unusedGrace = 2 * time.Second
 	// retryInterval is the pause before the socket is tried again, at first.
 	retryInterval = 20 * time.Millisecond
 	// pollInterval is how often the socket is looked for, and a port that is taken is tried.
@@ -57,7 +59,7 @@ type Port struct {
 	Address   string
 	Socket    string   // of the server
 	Protocols []string // that TLS offers; nil relays without TLS
-	MaxConns  int      // further clients wait
+	MaxConns  int      // further clients wait; see LimitIdle
 }
 
 // Run keeps the port open while the server's socket exists, until ctx ends. A server that has
@@ -104,7 +106,7 @@ func (p Port) Run(ctx context.Context, log *slog.Logger) {
 func (p Port) Serve(ctx context.Context, l net.Listener, log *slog.Logger) {
 	slots := make(chan struct{}, p.MaxConns)
 	defer context.AfterFunc(ctx, func() { l.Close() })()
-	r := &relay{Port: p}
+	r := &relay{Port: p, unused: p.newIdleConns(log)}
 	var relaying sync.WaitGroup
 	defer relaying.Wait()
 	for {
@@ -117,9 +119,11 @@ func (p Port) Serve(ctx context.Context, l net.Listener, log *slog.Logger) {
 			wait.Pause(ctx, pollInterval)
 			continue
 		}
-		slots <- struct{}{}
+		r.takeSlot(slots)
+		r.unused.add(client)
 		relaying.Go(func() {
 			defer func() { <-slots }()
+			defer r.unused.remove(client)
 			if err := r.serve(ctx, client); err != nil {
 				log.Debug("connection not relayed", "from", client.RemoteAddr().String(), "err", err)
 			}
@@ -129,7 +133,26 @@ func (p Port) Serve(ctx context.Context, l net.Listener, log *slog.Logger) {
 
 type relay struct {
 	Port
-	last atomic.Pointer[parsedKeys]
+	last   atomic.Pointer[parsedKeys]
+	unused *idleConns // whose clients have not begun a request
+}
+
+// takeSlot waits until the port has room for another connection. Meanwhile it closes those that
+// were opened and never used.
+func (r *relay) takeSlot(slots chan<- struct{}) {
+	for {
+		select {
+		case slots <- struct{}{}:
+			return
+		default:
+		}
+		r.unused.closeOne(0, unusedGrace)
+		select {
+		case slots <- struct{}{}:
+			return
+		case <-time.After(pollInterval):
+		}
+	}
 }
 
 // parsedKeys saves parsing the same key for each connection.
@@ -165,7 +188,7 @@ func (r *relay) serve(ctx context.Context, raw net.Conn) error {
 		err = errors.Join(raw.SetDeadline(time.Time{}), server.SetDeadline(time.Time{}))
 	}
 	if err == nil {
-		copyBothWays(client, raw, server)
+		copyBothWays(client, raw, server, func() { r.unused.remove(raw) })
 	}
 	return err
 }
@@ -226,11 +249,16 @@ func (r *relay) receiveKeys(server io.Reader, settings *pveproxy.Settings) (*tls
 	return config, nil
 }
 
-// copyBothWays relays until the server has finished, or the client is gone.
-func copyBothWays(client, raw net.Conn, server *net.UnixConn) {
+// copyBothWays relays until the server has finished, or the client is gone. It calls begun at the client's first byte.
+func copyBothWays(client, raw net.Conn, server *net.UnixConn, begun func()) {
 	var uploading sync.WaitGroup
 	uploading.Go(func() {
-		_, _ = io.Copy(server, client) // the server sees either failure as the end of the request
+		// The server sees either failure as the end of the request.
+		first := make([]byte, 1)
+		if _, err := io.ReadFull(client, first); err == nil {
+			begun()
+			_, _ = io.Copy(server, &peekedConn{client, first})
+		}
 		_ = server.CloseWrite()
 		_, _ = io.Copy(io.Discard, client) // the rest of a request that the server has refused
 	})

@@ -127,6 +127,7 @@ func (a *Agent) Serve(ctx context.Context, l net.Listener) error {
 		ReadHeaderTimeout: headerWait, ReadTimeout: formWait, IdleTimeout: idleWait, MaxHeaderBytes: maxHeader,
 		ErrorLog:    slog.NewLogLogger(a.Log.Handler(), slog.LevelDebug), // callers that give up are no news
 		BaseContext: func(net.Listener) context.Context { return ctx },
+		ConnState:   Port(a.Socket).LimitIdle(a.Log),
 		Protocols:   new(http.Protocols),
 	}
 	s.Protocols.SetHTTP1(true) // a session begins as a request of HTTP/1.1
