@@ -53,6 +53,20 @@ parent: sx
 	}
 }
 
+// TestTreeOfALongChain would take minutes if each snapshot followed its parents to the root.
+func TestTreeOfALongChain(t *testing.T) {
+	const snapshots = 30_000
+	text := "[s0]\nparent: s1\n[s1]\nparent: s0\n"
+	var chain strings.Builder
+	for i := 2; i < snapshots; i++ {
+		fmt.Fprintf(&chain, "[s%d]\nparent: s%d\n", i, i-1)
+	}
+	tree := Tree(parse(t, 100, text+chain.String()))
+	if len(tree) != snapshots+1 || tree[1].Depth != 0 || tree[snapshots-1].Depth != snapshots-2 {
+		t.Errorf("got %d entries, want a circle of two roots with a chain of %d below the second", len(tree), snapshots-2)
+	}
+}
+
 const disksVM = "memory: 512\nide2: none,media=cdrom\nscsi0: local:a\nscsi1: local:b\nvmgenid: 7079e97c-50e3-4079-afe7-23e67566b946\n"
 
 func TestCreateRemovesWhatItMadeWhenAVolumeFails(t *testing.T) {

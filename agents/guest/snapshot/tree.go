@@ -39,8 +39,9 @@ func Tree(c *guest.Config) []Snapshot {
 			Description: s.Get("description"), State: s.Get("snapstate"), Memory: s.Has("vmstate"),
 		})
 	}
+	circular := inCircles(c)
 	for i := range nodes {
-		if c.Snapshots[nodes[i].Parent] == nil || circular(c, nodes[i].Name) {
+		if c.Snapshots[nodes[i].Parent] == nil || circular[nodes[i].Name] {
 			nodes[i].Parent = ""
 		}
 	}
@@ -48,7 +49,11 @@ func Tree(c *guest.Config) []Snapshot {
 		last := cmp.Compare(boolInt(a.Name == Current), boolInt(b.Name == Current))
 		return cmp.Or(last, cmp.Compare(a.Time, b.Time), cmp.Compare(a.Name, b.Name))
 	})
-	return below(nodes, "", 0, nil)
+	children := map[string][]Snapshot{}
+	for _, n := range nodes {
+		children[n.Parent] = append(children[n.Parent], n)
+	}
+	return below(children, "", 0, nil)
 }
 
 func boolInt(b bool) int {
@@ -58,29 +63,29 @@ func boolInt(b bool) int {
 	return 0
 }
 
-// circular reports whether following parents from a snapshot leads back to it.
-func circular(c *guest.Config, name string) bool {
-	at := name
-	for range len(c.Snapshots) {
-		s := c.Snapshots[at]
-		if s == nil {
-			return false
+// inCircles returns the snapshots from which following parents leads back to them. It visits each once.
+func inCircles(c *guest.Config) map[string]bool {
+	circular, reachedFrom := map[string]bool{}, map[string]string{}
+	for start := range c.Snapshots {
+		at := start
+		for c.Snapshots[at] != nil && reachedFrom[at] == "" {
+			reachedFrom[at] = start
+			at = c.Snapshots[at].Get("parent")
 		}
-		if at = s.Get("parent"); at == name {
-			return true
+		for reachedFrom[at] == start && !circular[at] { // this walk has met itself
+			circular[at] = true
+			at = c.Snapshots[at].Get("parent")
 		}
 	}
-	return false
+	return circular
 }
 
-func below(nodes []Snapshot, parent string, depth int, out []Snapshot) []Snapshot {
-	for _, n := range nodes {
-		if n.Parent == parent {
-			n.Depth = depth
-			out = append(out, n)
-			if n.Name != Current {
-				out = below(nodes, n.Name, depth+1, out)
-			}
+func below(children map[string][]Snapshot, parent string, depth int, out []Snapshot) []Snapshot {
+	for _, n := range children[parent] {
+		n.Depth = depth
+		out = append(out, n)
+		if n.Name != Current {
+			out = below(children, n.Name, depth+1, out)
 		}
 	}
 	return out
