@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 )
@@ -44,7 +45,14 @@ func DecodeFiles(parameter string) (Files, error) {
 		r, err = gzip.NewReader(base64.NewDecoder(base64.StdEncoding, r))
 	}
 	var texts map[string]*string
-	if err != nil || json.NewDecoder(io.LimitReader(r, largestChange)).Decode(&texts) != nil {
+	limited := &io.LimitedReader{R: r, N: largestChange}
+	if err == nil {
+		err = json.NewDecoder(limited).Decode(&texts)
+	}
+	if err != nil && limited.N == 0 {
+		return nil, fmt.Errorf("the change is larger than the limit of %d MiB", largestChange>>20)
+	}
+	if err != nil {
 		return nil, errors.New(`expected a JSON object such as {"storage.cfg": "TEXT", "power/100": null}`)
 	}
 	files := make(Files, len(texts))

@@ -117,6 +117,13 @@ func TestFilesSurviveTheAPI(t *testing.T) {
 	}
 }
 
+func TestTheLimitOfAChangeIsNamed(t *testing.T) {
+	_, err := plan.DecodeFiles("{" + strings.Repeat(" ", 64<<20) + "}")
+	if err == nil || !strings.Contains(err.Error(), "limit of 64 MiB") {
+		t.Errorf("got %v, want the limit named", err)
+	}
+}
+
 func TestPlanOfAFailure(t *testing.T) {
 	files := map[string]string{
 		".members": members(1), "corosync.conf": nodelist(3), "storage.cfg": "dir: nas\n\tpath /a\n\tshared 1\n",

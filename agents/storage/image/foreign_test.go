@@ -1,6 +1,7 @@
 package image
 
 import (
+	"archive/tar"
 	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
@@ -127,5 +128,21 @@ func TestACompressedOVAIsExplained(t *testing.T) {
 	_, err := Manifest(put(t, t.TempDir(), "a.ova", "\x1f\x8b\x08"+strings.Repeat("x", 1024)), 1024)
 	if err == nil || !strings.Contains(err.Error(), "is compressed with gzip") {
 		t.Errorf("got %v, want the compression named", err)
+	}
+}
+
+func TestTheLimitOfFilesInAnOVAIsNamed(t *testing.T) {
+	for files, want := range map[int]string{maxMembers: "<nil>", maxMembers + 1: "more than 1000 files"} {
+		var packed bytes.Buffer
+		w := tar.NewWriter(&packed)
+		for i := range files {
+			if err := w.WriteHeader(&tar.Header{Name: fmt.Sprint(i, ".raw")}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		_, err := Find(put(t, t.TempDir(), "a.ova", packed.String()), fmt.Sprint(files-1, ".raw"))
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("the last of %d files: got %v, want %s", files, err, want)
+		}
 	}
 }

@@ -19,7 +19,7 @@ type Part struct {
 	Offset, Size int64
 }
 
-// maxMembers is how many files of an archive are looked at.
+// maxMembers is how many files an archive may have.
 const maxMembers = 1000
 
 // IsArchive reports whether a name is that of an OVA.
@@ -52,7 +52,7 @@ func list(archive string) (all []packedFile, err error) {
 		return nil, err
 	}
 	defer f.Close()
-	for r := tar.NewReader(f); len(all) < maxMembers && err == nil; {
+	for r := tar.NewReader(f); err == nil; {
 		var head *tar.Header
 		if head, err = r.Next(); err != nil {
 			break
@@ -60,6 +60,9 @@ func list(archive string) (all []packedFile, err error) {
 		isAppleMetadata := strings.HasPrefix(filepath.Base(head.Name), "._")
 		if isAppleMetadata || head.Typeflag != tar.TypeReg && head.Typeflag != tar.TypeGNUSparse {
 			continue
+		}
+		if len(all) == maxMembers {
+			return nil, fmt.Errorf("%s has more than %d files, which is the limit for an OVA: unpack it, and import its .ovf file", archive, maxMembers)
 		}
 		p := packedFile{Part: Part{Archive: archive, Size: head.Size}, name: filepath.Clean(head.Name)}
 		p.isSparse = head.Typeflag == tar.TypeGNUSparse || head.PAXRecords["GNU.sparse.major"]+head.PAXRecords["GNU.sparse.numblocks"] != ""
@@ -72,7 +75,7 @@ func list(archive string) (all []packedFile, err error) {
 			all[n].name = strings.TrimPrefix(all[n].name, dir)
 		}
 	}
-	if err == nil || errors.Is(err, io.EOF) {
+	if errors.Is(err, io.EOF) {
 		return all, nil
 	}
 	if head, _ := readHead(f, sector); len(all) == 0 {
