@@ -99,6 +99,14 @@ func (at Located) ListedBackup(ctx context.Context) (Info, error) {
 // Usable refuses callers who may not use a volume.
 func (at Located) Usable(c *method.Call) error {
 	can := func(path, privilege string) bool { return c.Can(path, privilege) }
-	parse := func(string) (Volume, error) { return at.ForAccess(can), nil }
+	parse := func(string) (Volume, error) {
+		// ForAccess reads the trash and the guest's record, which matters only if the owner decides.
+		ownerless := at.Volume
+		ownerless.VMID = 0
+		if accessible(at.ID, ownerless, 0, can) || !accessible(at.ID, at.Volume, 0, can) {
+			return ownerless, nil
+		}
+		return at.ForAccess(can), nil
+	}
 	return method.Forbid(CheckUse(at.ID.String(), parse, "", 0, c.Root(), can))
 }

@@ -88,6 +88,12 @@ func (c Catalog) Locate(text string) (Located, error) {
 	if err != nil {
 		return Located{}, err
 	}
+	return c.LocateOn(s, p, id.Name)
+}
+
+// LocateOn is Locate for the name of a volume on a storage that has been found already.
+func (c Catalog) LocateOn(s *Config, p Plugin, name string) (Located, error) {
+	id := ID{s.ID, name}
 	v, err := p.Parse(id.Name)
 	if err != nil && sizeWithUnit.MatchString(id.Name) {
 		err = fmt.Errorf("%w: for a new volume, give its size in GiB without a unit, as in %s:8", err, id.Storage)

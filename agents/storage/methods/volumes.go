@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/storage/series"
 	"etcpve/cfs/format/contenttype"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/view"
 )
 
 // name returns the volume ID that a call names, whole or without its storage.
@@ -58,7 +59,7 @@ func contents(id string, i storage.Info) method.Record {
 // content lists the volumes that the caller may use.
 func (d domain) content(ctx context.Context, c *method.Call) (any, error) {
 	id, content := c.Values["storage"], c.Values["content"]
-	s, _, err := d.Activate(ctx, id)
+	s, plugin, err := d.Activate(ctx, id)
 	if err != nil {
 		return nil, err
 	}
@@ -72,16 +73,20 @@ func (d domain) content(ctx context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	guests := map[uint32]*series.Guest{}
+	tree := view.Of(d.Tree)
+	if vmid != 0 {
+		tree = tree.OnlyGuest(uint32(vmid))
+	}
+	guests := series.Report{View: tree}
 	for _, i := range found {
 		if content != general && content != contenttype.OfVolume(i.Content, i.Name) {
 			continue
 		}
-		at, err := d.Locate(id + ":" + i.Name)
+		at, err := d.LocateOn(s, plugin, i.Name)
 		at.Listed = &i
 		if c.Shell() || err == nil && at.Usable(c) == nil {
 			r := contents(id, i)
-			if d.isOfFormerGuest(i, guests) {
+			if isOfFormerGuest(i, &guests) {
 				r["former"] = 1
 			}
 			all = append(all, r)
@@ -90,19 +95,16 @@ func (d domain) content(ctx context.Context, c *method.Call) (any, error) {
 	return all, nil
 }
 
-// isOfFormerGuest reports whether a backup is not known to be of the guest that has its VMID now. Guests caches those.
-func (d domain) isOfFormerGuest(i storage.Info, guests map[uint32]*series.Guest) bool {
+// isOfFormerGuest reports whether a backup is not known to be of the guest that has its VMID now.
+func isOfFormerGuest(i storage.Info, guests *series.Report) bool {
 	if i.Content != storage.Backup || i.VMID == 0 {
 		return false
 	}
-	if guests[i.VMID] == nil {
-		present, err := series.Present(d.Tree, i.VMID)
-		if err != nil {
-			return true
-		}
-		guests[i.VMID] = &present
+	present, err := guests.Present(i.VMID)
+	if err != nil {
+		return true
 	}
-	return guests[i.VMID].Exists && !guests[i.VMID].Owns(i.Series, i.Created)
+	return present.Exists && !present.Owns(i.Series, i.Created)
 }
 
 // volume tells of one volume.

@@ -71,6 +71,41 @@ func Present(tree pvefs.Tree, vmid uint32) (Guest, error) {
 	return Guest{Exists: true, Series: OfRecord(r)}, err
 }
 
+// A Report answers Present for the many backups of a list. It reads the list of guests and each record
+// once. Unlike Present, it does not search the history for a record that an older copy has replaced, so
+// it must not decide about pruning or access.
+type Report struct {
+	View   *view.View
+	guests map[uint32]*Guest // of each VMID in use; nil until its record is read
+}
+
+// Present returns the guest that has a VMID.
+func (r *Report) Present(vmid uint32) (Guest, error) {
+	if r.guests == nil {
+		all, err := r.View.Guests()
+		if err != nil {
+			return Guest{}, err
+		}
+		r.guests = make(map[uint32]*Guest, len(all))
+		for _, g := range all {
+			r.guests[g.VMID] = nil
+		}
+	}
+	known, exists := r.guests[vmid]
+	if !exists {
+		return Guest{}, nil
+	}
+	if known == nil {
+		record, err := inventory.Read(r.View, vmid)
+		if err != nil {
+			return Guest{}, err
+		}
+		known = &Guest{Exists: true, Series: OfRecord(record)}
+		r.guests[vmid] = known
+	}
+	return *known, nil
+}
+
 // Owner returns the VMID of the existing guest that has a series, or 0. The VMID likely is checked first.
 func Owner(tree pvefs.Tree, series string, likely uint32) (uint32, error) {
 	if series == "" {

@@ -3,6 +3,7 @@ package dir
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -30,6 +31,9 @@ func (p Plugin) List(_ context.Context, c *storage.Config, q storage.Query) ([]s
 	dir, entries, err := read(c, q.Content)
 	if err != nil {
 		return nil, err
+	}
+	if q.Content == storage.Backup {
+		return p.listBackups(dir, entries, q), nil
 	}
 	var all []storage.Info
 	for _, e := range entries {
@@ -78,11 +82,7 @@ func (p Plugin) file(dir, name string, q storage.Query) (storage.Info, bool) {
 	if !ok || stat.Mode&syscall.S_IFMT != syscall.S_IFREG {
 		return storage.Info{}, false
 	}
-	i := storage.Info{Name: v.Name, Content: v.Content, Size: stat.Size, Created: stat.Ctim.Sec, Format: listedFormat(v)}
-	if q.Content == storage.Backup {
-		return i, p.backup(&i, dir, v, q.VMID)
-	}
-	return i, true
+	return storage.Info{Name: v.Name, Content: v.Content, Size: stat.Size, Created: stat.Ctim.Sec, Format: listedFormat(v)}, true
 }
 
 func statOf(path string) (stat syscall.Stat_t, ok bool) {
@@ -123,33 +123,53 @@ const maxNotes = 64 << 10
 // ownerInName finds the guest in a backup's name that is not vzdump's own.
 var ownerInName = lazyregexp.New(`-([1-9][0-9]{2,8})-[^/]+$`)
 
-// backup completes what is listed of a backup and reports whether it is asked for.
-func (p Plugin) backup(i *storage.Info, dir string, v storage.Volume, vmid uint32) bool {
-	i.Subtype = "unknown"
-	if a, err := storage.ParseArchive(v.File, p.zone()); err == nil {
-		i.Subtype = a.Type
-		if a.Standard {
-			i.Created = a.Created.Unix()
+// ownerOf returns the guest in a backup's name, or 0.
+func ownerOf(name string) uint32 {
+	m := ownerInName.FindStringSubmatch(name)
+	if m == nil {
+		return 0
+	}
+	vmid, _ := strconv.ParseUint(m[1], 10, 32) // at most nine digits
+	return uint32(vmid)
+}
+
+// listBackups returns the archives among the entries of a directory. It selects those of one guest by
+// name first, because each look at a file of a network storage is a round trip.
+func (p Plugin) listBackups(dir string, entries []os.DirEntry, q storage.Query) (all []storage.Info) {
+	wanted := fmt.Sprintf("-%d-", q.VMID)
+	for _, e := range entries {
+		if q.VMID != 0 && !strings.Contains(e.Name(), wanted) {
+			continue
 		}
-	}
-	if m := ownerInName.FindStringSubmatch(v.File); m != nil {
-		n, err := strconv.ParseUint(m[1], 10, 32)
-		if err == nil {
-			i.VMID = uint32(n)
+		i, ok := p.file(dir, e.Name(), q)
+		if !ok {
+			continue
 		}
-	}
-	if vmid != 0 && i.VMID != vmid {
-		return false
-	}
-	path := filepath.Join(dir, v.File)
-	_, i.Protected = statOf(path + ".protected")
-	i.Series = series.OfArchive(path)
-	if stat, ok := statOf(path + ".notes"); ok && stat.Size <= maxNotes {
-		if text, err := os.ReadFile(path + ".notes"); err == nil {
-			i.Notes, _, _ = strings.Cut(string(text), "\n")
+		if i.VMID = ownerOf(e.Name()); q.VMID != 0 && i.VMID != q.VMID {
+			continue
 		}
+		i.Subtype = "unknown"
+		if a, err := storage.ParseArchive(e.Name(), p.zone()); err == nil {
+			i.Subtype = a.Type
+			if a.Standard {
+				i.Created = a.Created.Unix()
+			}
+		}
+		path := filepath.Join(dir, e.Name())
+		_, i.Protected = statOf(path + ".protected")
+		i.Series, i.Notes = series.OfArchive(path), firstLineOfNotes(path+".notes")
+		all = append(all, i)
 	}
-	return true
+	return all
+}
+
+func firstLineOfNotes(path string) string {
+	if stat, ok := statOf(path); !ok || stat.Size > maxNotes {
+		return ""
+	}
+	text, _ := os.ReadFile(path) // the backup is listed without notes that cannot be read
+	line, _, _ := strings.Cut(string(text), "\n")
+	return line
 }
 
 func (p Plugin) listImages(c *storage.Config, q storage.Query) ([]storage.Info, error) {
