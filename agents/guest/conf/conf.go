@@ -107,10 +107,11 @@ func (f Files) Load(ctx context.Context, vmid uint32) (*guest.Config, error) {
 	if err != nil {
 		return nil, f.about(vmid, err)
 	}
-	return f.parse(vmid, string(content))
+	return f.Parse(vmid, string(content))
 }
 
-func (f Files) parse(vmid uint32, content string) (*guest.Config, error) {
+// Parse is Load for the content of a guest's file.
+func (f Files) Parse(vmid uint32, content string) (*guest.Config, error) {
 	c, problems := view.Of(f.Tree).ParseGuest(f.Kind, vmid, content)
 	for _, problem := range problems {
 		if !problem.IsTolerated() {
@@ -166,7 +167,7 @@ func (f Files) applyChange(e *pendingEdit, content []byte, change func(*guest.Co
 	if content == nil {
 		return nil, cmp.Or(f.Tree.CheckMounted(f.Node), error(Absent(f.Path(e.vmid))))
 	}
-	c, err := f.parse(e.vmid, string(content))
+	c, err := f.Parse(e.vmid, string(content))
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"etcpve/agents/guest/view"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/holding"
@@ -21,7 +22,7 @@ import (
 const listedAtOnce = 16
 
 // list shows the guests of a node that the caller may see. A stray is listed where it runs.
-func (d Domain) list(ctx context.Context, c *method.Call) (any, error) {
+func (d Domain) list(ctx context.Context, c *method.Call, cache *view.Cache) (any, error) {
 	if err := d.passOn(c); err != nil {
 		return nil, err
 	}
@@ -45,11 +46,12 @@ func (d Domain) list(ctx context.Context, c *method.Call) (any, error) {
 
 	records, unreadable := make([]method.Record, len(vmids)), make([]error, len(vmids))
 	samples, full := node.Samples(), c.Bool("full")
+	defer cache.Sweep()
 	var looks errgroup.Group
 	looks.SetLimit(listedAtOnce)
 	for i, vmid := range vmids {
 		look := func() error {
-			g, err := node.LoadRunning(vmid)
+			g, err := cache.LoadRunning(node, vmid)
 			if unreadable[i] = err; err == nil {
 				records[i] = method.Record(d.Driver.Figures(ctx, node.Name, g, samples[vmid], full))
 			}

@@ -27,8 +27,9 @@ type Node struct {
 // A Guest is a configuration file as it was read.
 type Guest struct {
 	*guest.Config
-	Path string // relative to the tree
-	tree pvefs.Tree
+	Path  string // relative to the tree
+	tree  pvefs.Tree
+	cache *Cache // may be nil
 }
 
 // files are the configurations of the node's guests.
@@ -103,14 +104,23 @@ func (g Guest) BootDisk() int64 {
 			continue
 		}
 		size, _ := schema.ParseSize(volume.Options["size"]) // 0 if it is not known
-		if g.tree == (pvefs.Tree{}) {
-			return size
-		}
-		record, err := inventory.Read(tree.Of(g.tree), g.VMID)
-		if known := record.Volumes[volume.Volume]; err == nil && known.Contradicts(size) {
+		if known := g.recordedVolumes()[volume.Volume]; known.Contradicts(size) {
 			return known.Bytes
 		}
 		return size
 	}
 	return 0
+}
+
+// recordedVolumes returns the volumes in the guest's record, and none if that cannot be read.
+func (g Guest) recordedVolumes() map[string]inventory.Volume {
+	if g.tree == (pvefs.Tree{}) {
+		return nil
+	}
+	if g.cache != nil {
+		volumes, _ := g.cache.volumes.Read(g.tree, inventory.Path(g.VMID))
+		return volumes
+	}
+	record, _ := inventory.Read(tree.Of(g.tree), g.VMID)
+	return record.Volumes
 }

@@ -165,7 +165,7 @@ func (x *Index) readDeleted() error {
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return fmt.Errorf("%s: %w", Path(vmid), err)
 			}
-			x.Deleted[vmid] = slices.Sorted(maps.Keys(parse(text).Volumes))
+			x.Deleted[vmid] = slices.Sorted(maps.Keys(Parse(text).Volumes))
 		}
 	}
 	return err

@@ -156,7 +156,8 @@ func (f Failure) Concerns(c *guest.Config) bool {
 // MadeKey names the request for a new volume on a storage under a key.
 func MadeKey(key, storage string) string { return inventoryfile.MadeKey(key, storage) }
 
-func parse(text []byte) (r Record) {
+// Parse returns the record in a text.
+func Parse(text []byte) (r Record) {
 	if json.Unmarshal(text, &r) != nil { // a missing or damaged record is rebuilt from the configuration
 		r = Record{}
 	}
@@ -184,7 +185,7 @@ func (r Record) encode() []byte {
 func Load(tree pvefs.Tree, vmid uint32) (Record, error) {
 	text, err := tree.ReadFile(Path(vmid))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return parse(nil), err
+		return Parse(nil), err
 	}
 	return newest(tree, vmid, text)
 }
@@ -195,7 +196,7 @@ func Read(v *view.View, vmid uint32) (Record, error) { return ReadFile(v, Path(v
 // ReadFile returns the record at a path, such as that in an entry of the trash. It is empty if there is none.
 func ReadFile(v *view.View, path string) (Record, error) {
 	text, err := v.Text(path)
-	return parse([]byte(text)), err
+	return Parse([]byte(text)), err
 }
 
 func newest(tree pvefs.Tree, vmid uint32, text []byte) (Record, error) {
@@ -207,7 +208,7 @@ func newest(tree pvefs.Tree, vmid uint32, text []byte) (Record, error) {
 			earlier = append(earlier, []byte(old))
 		}
 	}
-	return parse(inventoryfile.Newest(text, earlier)), err
+	return Parse(inventoryfile.Newest(text, earlier)), err
 }
 
 // Update changes the record of a guest, and gives the guest an ID if it has none. It writes nothing

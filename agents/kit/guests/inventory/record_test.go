@@ -36,7 +36,7 @@ func TestTheIdentityOfAGuest(t *testing.T) {
 	}
 	must(os.MkdirAll(filepath.Dir(path), 0o700))
 	must(os.WriteFile(path, []byte(formatOne), 0o600))
-	first, want := updated(), parse([]byte(formatOne))
+	first, want := updated(), Parse([]byte(formatOne))
 	want.Format, want.Serial, want.Identity["guest"] = 2, 5, first.ID()
 	if first.ID() == "" || string(first.encode()) != string(want.encode()) {
 		t.Errorf("format 1 became %s, want an ID in %s", first.encode(), want.encode())
@@ -79,7 +79,7 @@ func TestAReplacementIsKnownBeforeTheSaveAndAfterRenumbering(t *testing.T) {
 	if err != nil || earlier.Replaced[old] != moved || earlier.Reattached != nil {
 		t.Fatalf("got %+v and %v, want %s as the successor", earlier.Facts, err, moved)
 	}
-	r := parse(nil)
+	r := Parse(nil)
 	r.Inherit(earlier, map[string]string{old: "sa:101/vm-101-disk-0.raw", moved: "sb:101/vm-101-disk-0.raw"})
 	if got := r.Replaced["sa:101/vm-101-disk-0.raw"]; got != "sb:101/vm-101-disk-0.raw" {
 		t.Errorf("got the successor %q after renumbering, want the renamed volume", got)
