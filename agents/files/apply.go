@@ -1,6 +1,7 @@
 package files
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -23,6 +24,7 @@ import (
 	"etcpve/cfs/format/rules/refs"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // export returns the configuration files that the caller may read, without secrets and state.
@@ -39,11 +41,12 @@ func (d domain) export(_ context.Context, c *method.Call) (any, error) {
 
 // apply brings the tree to the state of the given files, in one transaction.
 func (d domain) apply(ctx context.Context, c *method.Call) (any, error) {
-	source, err := d.sourceOf(c)
+	tree := preloaded{d.Tree, map[string][]byte{}}
+	source, err := d.sourceOf(c, tree.files)
 	if err != nil {
 		return nil, err
 	}
-	changes, err := treesync.Changes(d.Tree, source, treesync.Options{Prune: c.Bool("prune"), ByUser: quota.Applies(c.Caller.User)})
+	changes, err := treesync.Changes(tree, source, treesync.Options{Prune: c.Bool("prune"), ByUser: quota.Applies(c.Caller.User)})
 	if err != nil {
 		return nil, refused(err)
 	}
@@ -51,7 +54,7 @@ func (d domain) apply(ctx context.Context, c *method.Call) (any, error) {
 	changes = slices.DeleteFunc(changes, func(change treesync.Change) bool {
 		return change.New == nil && d.mayRead(c, change.Path, string(change.Old)) != nil
 	})
-	warnings, err := treesync.KeptKeys(d.Tree, source)
+	warnings, err := treesync.KeptKeys(tree, source)
 	if err != nil {
 		return nil, err
 	}
@@ -62,9 +65,23 @@ func (d domain) apply(ctx context.Context, c *method.Call) (any, error) {
 	return answer, err
 }
 
-// sourceOf returns the parameter "files". Whether a file differs tells what it says, so the caller
-// must be able to read each of them.
-func (d domain) sourceOf(c *method.Call) (treesync.Files, error) {
+// A preloaded tree returns the files that have been read already, so that a comparison reads each once.
+type preloaded struct {
+	pvefs.Tree
+	files map[string][]byte
+}
+
+// ReadFile implements fs.ReadFileFS.
+func (p preloaded) ReadFile(name string) ([]byte, error) {
+	if content, ok := p.files[name]; ok {
+		return bytes.Clone(content), nil
+	}
+	return p.Tree.ReadFile(name)
+}
+
+// sourceOf returns the parameter "files", and puts the tree's versions of them into present. Whether a
+// file differs tells what it says, so the caller must be able to read each of them.
+func (d domain) sourceOf(c *method.Call, present map[string][]byte) (treesync.Files, error) {
 	var texts map[string]*string
 	if err := json.Unmarshal([]byte(c.Values["files"]), &texts); err != nil || len(texts) == 0 {
 		return nil, method.BadParameter(map[string]string{"files": "expected a JSON object with the text of at least one file under its path"})
@@ -90,6 +107,7 @@ func (d domain) sourceOf(c *method.Call) (treesync.Files, error) {
 		if !there {
 			continue
 		}
+		present[name] = []byte(now)
 		revealed := redact.Reveal(name, string(source[name]), now)
 		if problems := redact.CheckMasks(name, revealed, now); len(problems) > 0 {
 			return nil, refused(&refs.RefusedError{Problems: problems})

@@ -1,6 +1,7 @@
 package treesync
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -169,6 +170,11 @@ func (c *comparison) updateGuest(g layout.Guest) (change Change, err error) {
 	change.Path = at.Path()
 	if change.Old, err = c.current(at.Path()); err != nil || change.Old == nil {
 		return change, errors.Join(err, fmt.Errorf("cannot read %s; the guest may just have been moved", at.Path()))
+	}
+	// Most files of a large source are unchanged exports. With a base, even those can remove a secret.
+	if c.base == nil && bytes.Equal(source, exportGuest(at, change.Old)) {
+		change.New = change.Old
+		return change, nil
 	}
 	l, err := c.loadGuest(at, change.Old)
 	if err == nil {

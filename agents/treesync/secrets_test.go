@@ -139,6 +139,10 @@ func checkExport(t *testing.T, path, content string) {
 	if changes != nil || local != nil || err != nil || err2 != nil {
 		t.Errorf("%s: the export of %q changes %q and has drifted by %q (%v, %v), want neither", path, content, describe(changes), describe(local), err, err2)
 	}
+	// With a base, a guest is compared key by key even if its file is the export.
+	if changes, err := Changes(tree, exported, Options{Base: Files{}}); changes != nil || err != nil {
+		t.Errorf("%s: with an empty base, the export of %q changes %q (%v)", path, content, describe(changes), err)
+	}
 	changes, err = Changes(tree, Files{path: append([]byte("#edited\n"), exported[path]...)}, Options{})
 	for _, c := range changes {
 		if strings.Count(string(c.New), hidden) != strings.Count(content, hidden) {

@@ -205,6 +205,9 @@ func TestAnExportHasNoSecretsOrStateAndChangesNothing(t *testing.T) {
 	if changes != nil || local != nil || err != nil || err2 != nil {
 		t.Errorf("got %q and %q, %v, %v; want no changes", describe(changes), describe(local), err, err2)
 	}
+	if changes, err := Changes(tree, files, Options{Base: Files{}}); changes != nil || err != nil {
+		t.Errorf("with an empty base: got %q, %v; want no changes", describe(changes), err)
+	}
 	_, ignored, _ := Read(tree)
 	if want := []string{"corosync.conf", "ha/manager_status", "nodes/n1/pve-ssl.key", "priv"}; !slices.Equal(ignored, want) {
 		t.Errorf("ignored: got %q, want %q", ignored, want)
