@@ -104,7 +104,8 @@ func (g Guest) BootDisk() int64 {
 			continue
 		}
 		size, _ := schema.ParseSize(volume.Options["size"]) // 0 if it is not known
-		if known := g.recordedVolumes()[volume.Volume]; known.Contradicts(size) {
+		recorded, err := g.recordedVolumes()
+		if known := recorded[volume.Volume]; err == nil && known.Contradicts(size) {
 			return known.Bytes
 		}
 		return size
@@ -112,15 +113,14 @@ func (g Guest) BootDisk() int64 {
 	return 0
 }
 
-// recordedVolumes returns the volumes in the guest's record, and none if that cannot be read.
-func (g Guest) recordedVolumes() map[string]inventory.Volume {
+// recordedVolumes returns the volumes in the guest's record.
+func (g Guest) recordedVolumes() (map[string]inventory.Volume, error) {
 	if g.tree == (pvefs.Tree{}) {
-		return nil
+		return nil, nil
 	}
 	if g.cache != nil {
-		volumes, _ := g.cache.volumes.Read(g.tree, inventory.Path(g.VMID))
-		return volumes
+		return g.cache.volumes.Read(g.tree, inventory.Path(g.VMID))
 	}
-	record, _ := inventory.Read(tree.Of(g.tree), g.VMID)
-	return record.Volumes
+	record, err := inventory.Read(tree.Of(g.tree), g.VMID)
+	return record.Volumes, err
 }
