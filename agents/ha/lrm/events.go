@@ -39,20 +39,29 @@ func (l *LRM) Tick() {
 		}
 	case !l.seen.FenceRequested(l.Node):
 		l.Guard.Renew() // the next step acts on a failure
-		l.Continue()
+		if l.beginJobs() && l.hasNews() {
+			l.Step()
+		}
 	}
 }
 
 // Continue is called when a job has ended. It begins the next queued jobs, and does an extra step if
-// the CRM is waiting for the result.
+// the CRM is waiting for the result. While more jobs are queued it leaves that step to Tick, because
+// a step takes time in proportion to all services.
 func (l *LRM) Continue() {
-	isWorking := (l.state == ha.LRMActive || l.state == ha.LRMMaintenance) && l.Guard.Watching()
-	if !isWorking || l.ending.asked {
-		return
-	}
-	if l.work.run(l.resources); l.hasNews() {
+	if l.beginJobs() && l.work.queue.isEmpty() && l.hasNews() {
 		l.Step()
 	}
+}
+
+// beginJobs begins queued jobs between two steps, and reports whether the LRM may work.
+func (l *LRM) beginJobs() bool {
+	isWorking := (l.state == ha.LRMActive || l.state == ha.LRMMaintenance) && l.Guard.Watching()
+	if !isWorking || l.ending.asked {
+		return false
+	}
+	l.work.run(l.resources)
+	return true
 }
 
 // hasNews reports whether the CRM needs something that this LRM has not tried to publish yet.

@@ -201,8 +201,8 @@ func TestShutdownFollowsThePolicy(t *testing.T) {
 		if got := bool(n.published.IsLeaving); got != (c.why != Restart) {
 			t.Errorf("%+v: the status says that the node is leaving: %t", c, got)
 		}
-		if got := len(l.work.queue) > 0; got != c.stops {
-			t.Errorf("%+v: %d jobs queued", c, len(l.work.queue))
+		if got := !l.work.queue.isEmpty(); got != c.stops {
+			t.Errorf("%+v: %d jobs queued", c, len(l.work.queue.jobs))
 		}
 	}
 }

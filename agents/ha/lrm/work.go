@@ -38,6 +38,7 @@ type job struct {
 	timeout    *int
 	isRepeated bool // it has had a result before
 	hasRun     bool // an LRM has seen the guest run
+	isCheck    bool // it only makes sure that a settled service stays so
 }
 
 // work is what an LRM has to do and what it has done. Everything in it belongs
@@ -47,7 +48,7 @@ type work struct {
 	guests     Guests
 	log        ha.Log
 	limit      int // jobs at the same time; 0: none beside the LRM itself
-	queue      map[string]job
+	queue      queue
 	busy       map[string]bool // services with a job beside the LRM
 	finished   chan outcome
 	jobEnded   func()               // may be nil
@@ -69,7 +70,7 @@ type outcome struct {
 
 func newWork(node string, guests Guests, log ha.Log, limit int) *work {
 	return &work{node: node, guests: guests, log: log, limit: limit,
-		queue: map[string]job{}, busy: map[string]bool{}, finished: make(chan outcome, limit),
+		queue: queue{jobs: map[string]job{}}, busy: map[string]bool{}, finished: make(chan outcome, limit),
 		results: map[string]ha.Result{}, tries: map[string]int{}}
 }
 
@@ -91,7 +92,8 @@ var resting = map[ha.ServiceState]bool{ha.Recovery: true, ha.Freeze: true, ha.Re
 // stay so, and a running one every other time. After a failure, the CRM decides about the next try.
 func (w *work) plan(services map[string]*ha.Service) {
 	w.checksRunning = !w.checksRunning
-	for sid, s := range services {
+	for _, sid := range slices.Sorted(maps.Keys(services)) {
+		s := services[sid]
 		if s.Node != w.node || s.UID == "" || resting[s.State] {
 			continue
 		}
@@ -101,7 +103,7 @@ func (w *work) plan(services map[string]*ha.Service) {
 			continue
 		}
 		if !w.busy[sid] {
-			w.queue[sid] = job{s.UID, s.State, s.Target, s.Timeout, done, bool(s.Running)}
+			w.queue.put(sid, job{s.UID, s.State, s.Target, s.Timeout, done, bool(s.Running), s.IsSettled()})
 		}
 	}
 }
@@ -124,19 +126,19 @@ func (w *work) news(services map[string]*ha.Service) map[string]ha.Result {
 
 // stopAll queues the end of all services here.
 func (w *work) stopAll(services map[string]*ha.Service) {
-	for sid, s := range services {
-		if s.Node == w.node {
-			w.queue[sid] = job{state: ha.RequestStop}
+	for _, sid := range slices.Sorted(maps.Keys(services)) {
+		if services[sid].Node == w.node {
+			w.queue.put(sid, job{state: ha.RequestStop})
 		}
 	}
 }
 
-// run begins jobs in the order of their services, as far as the limit allows.
+// run begins queued jobs, as far as the limit allows. Without workers it does them all, in the order of their services.
 // The configuration is asked for only if there is anything to do. If it is nil, it could not be
 // read, and the jobs wait.
 func (w *work) run(configured func() map[string]ha.Resource) {
 	w.collect()
-	if len(w.queue) == 0 {
+	if w.queue.isEmpty() {
 		return
 	}
 	limit := w.limit + w.awaitingHooks()
@@ -147,25 +149,21 @@ func (w *work) run(configured func() map[string]ha.Resource) {
 	if resources == nil {
 		return
 	}
-	for _, sid := range slices.Sorted(maps.Keys(w.queue)) {
-		if w.busy[sid] || w.limit > 0 && len(w.busy) >= limit {
-			continue
+	if w.limit == 0 {
+		jobs := w.queue.takeAll()
+		for _, sid := range slices.Sorted(maps.Keys(jobs)) {
+			w.settle(w.perform(sid, jobs[sid], resources))
 		}
-		j := w.queue[sid]
-		delete(w.queue, sid)
-		c, found := resources[sid]
-		perform := func() outcome {
-			o := outcome{sid: sid, job: j, config: c}
-			o.code = w.do(&o, found)
-			return o
-		}
-		if w.limit == 0 {
-			w.settle(perform())
-			continue
+		return
+	}
+	for len(w.busy) < limit {
+		sid, j, found := w.queue.take(w.busy)
+		if !found {
+			return
 		}
 		w.busy[sid] = true
 		go func() {
-			w.finished <- perform()
+			w.finished <- w.perform(sid, j, resources)
 			if w.jobEnded != nil {
 				w.jobEnded()
 			}
@@ -182,6 +180,13 @@ func (w *work) awaitingHooks() (count int) {
 		}
 	}
 	return count
+}
+
+func (w *work) perform(sid string, j job, resources map[string]ha.Resource) outcome {
+	c, found := resources[sid]
+	o := outcome{sid: sid, job: j, config: c}
+	o.code = w.do(&o, found)
+	return o
 }
 
 // collect files the outcomes of jobs that have ended beside the LRM.
@@ -207,7 +212,7 @@ func (w *work) drain() {
 }
 
 // done reports whether nothing is left to do.
-func (w *work) done() bool { return len(w.queue)+len(w.busy) == 0 }
+func (w *work) done() bool { return w.queue.isEmpty() && len(w.busy) == 0 }
 
 // settle files the outcome of a job. A start that failed may be tried again.
 func (w *work) settle(o outcome) {
