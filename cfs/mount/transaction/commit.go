@@ -142,6 +142,9 @@ func (c *commit) stage(ctx context.Context, s *staging) error {
 		return refuse(syscall.EPERM, problems...)
 	}
 	s.author, s.message = c.author, c.settings[txdir.Message]
+	if err := s.protectNewMemberships(edits); err != nil {
+		return err
+	}
 	if err := s.apply(edits); err != nil {
 		return err
 	}

@@ -34,6 +34,29 @@ func vmidsOf(e edit) (all []uint32) {
 	return all
 }
 
+// protectNewMemberships keeps the trash from taking the HA entries, jobs and permissions that edits write
+// for a VMID for those of a guest that was deleted a moment ago.
+func (s *staging) protectNewMemberships(edits []edit) error {
+	var vmids []uint32
+	for _, e := range edits {
+		vmids = append(vmids, trash.ChangedMembers(e.Path, string(e.Old), string(e.New))...)
+		if g, isGuest := layout.GuestOf(e.Path); isGuest && e.Old == nil {
+			vmids = append(vmids, g.VMID)
+		}
+	}
+	if len(vmids) == 0 {
+		return nil
+	}
+	bin := s.rules.Trash(s.by)
+	after := bin.View.With(filesOf(edits))
+	for _, vmid := range slices.Compact(slices.Sorted(slices.Values(vmids))) {
+		if err := bin.DropReplacedMemberships(vmid, after); err != nil {
+			return fmt.Errorf("the trash entry of guest %d: %w", vmid, err)
+		}
+	}
+	return nil
+}
+
 // identifyGuests returns the identity of the guest that has each VMID that some edits concern, once they
 // are staged, or "" for a free VMID. A guest that has no identity yet gets one.
 func (s *staging) identifyGuests(edits []edit) (ids map[uint32]string, err error) {

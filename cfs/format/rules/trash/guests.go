@@ -11,6 +11,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/kept"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/pvefs"
 )
@@ -239,6 +240,36 @@ func (b Bin) Store(e Entry) error {
 		return errors.Join(b.addMemberships(e, e.Guest), b.restoreFiles(e))
 	}
 	return err
+}
+
+// DropReplacedMemberships prepares for a change of shared files, whose result is after. The entries of a
+// VMID give up the memberships that have been taken back since the removal, and the sections that the
+// change rewrites. So Store leaves what the change writes for the next guest with the VMID.
+func (b Bin) DropReplacedMemberships(vmid uint32, after *view.View) error {
+	all, _ := b.Entries(vmid) // Admit refuses a new guest if one is unreadable
+	all = slices.DeleteFunc(all, func(e Entry) bool { return e.State != InPlace || len(e.Memberships) == 0 })
+	if len(all) == 0 {
+		return nil
+	}
+	present, e1 := membershipsOf(b.View, vmid)
+	written, e2 := membershipsOf(after, vmid)
+	if err := errors.Join(e1, e2); err != nil {
+		return err
+	}
+	isReplaced := func(m Membership) bool {
+		before, next := slices.IndexFunc(present, m.isSame), slices.IndexFunc(written, m.isSame)
+		isRewritten := m.Key == sectionKey && before >= 0 && next >= 0 && present[before].Text != written[next].Text
+		return before < 0 || isRewritten
+	}
+	for _, e := range all {
+		if !slices.ContainsFunc(e.Memberships, isReplaced) {
+			continue
+		}
+		if _, err := b.Update(e, func(e *Entry) { e.Memberships = slices.DeleteFunc(e.Memberships, isReplaced) }); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (b Bin) storeFirewall(e Entry) error {
