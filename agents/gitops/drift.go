@@ -105,7 +105,7 @@ func (r *round) isBusy(c treesync.Change) bool {
 func (r *round) overwrite(ctx context.Context, files treesync.Files) error {
 	var skipped []string
 	skip := func(path, reason string) { skipped = append(skipped, path+" is not overwritten: "+reason) }
-	changes, err := treesync.Changes(r.Tree, r.withoutRemovedJobs(files), treesync.Options{Skip: skip, Identities: r.identities})
+	changes, err := treesync.Changes(r.Tree, treesync.WithoutOperations(r.withoutRemovedJobs(files)), treesync.Options{Skip: skip, Identities: r.identities})
 	for _, warning := range limited(skipped) {
 		r.facts = append(r.facts, reconcile.Line{Key: "warning", Value: warning})
 	}

@@ -382,7 +382,7 @@ func TestAReusedVMIDShowsInThePlanAndAppliesNothingElseInBetween(t *testing.T) {
 	s.configure("mode: plan\n")
 	s.sh("git rm -q " + vm100)
 	s.push("jobs.cfg", other, "ha/resources.cfg", "")
-	s.push(vm100, "name: new\nscsi0: local:8\n", "jobs.cfg", other+job)
+	s.push(vm100, "name: new\nscsi0: local:8\n", "jobs.cfg", other+job, "ha/resources.cfg", managed)
 	s.syncs("pending", "plan: remove "+vm100, "plan: create "+vm100, "drift: changed jobs.cfg")
 
 	s.configure("")
@@ -392,7 +392,7 @@ func TestAReusedVMIDShowsInThePlanAndAppliesNothingElseInBetween(t *testing.T) {
 
 	s.push(vm101, "memory: 32\n")
 	s.syncs("applied", "drift: changed jobs.cfg")
-	s.has(vm100, "name: new\nscsi0: local:9\n", "jobs.cfg", other+job+local, "ha/resources.cfg", "")
+	s.has(vm100, "name: new\nscsi0: local:9\n", "jobs.cfg", other+job+local, "ha/resources.cfg", managed)
 }
 
 func TestACommitThatWasCutShortAfterItsRemovalGoesOn(t *testing.T) {
@@ -657,4 +657,19 @@ func TestOverwriteReturnsNoRightOnAGuestThatIsBeingDestroyed(t *testing.T) {
 	s.must(os.Remove(s.dir + "/" + task)) // without the task, the file was only deleted
 	s.syncs("applied")
 	s.has(vm100, "name: web\n")
+}
+
+func TestADrainIsNeitherPushedNorOverwritten(t *testing.T) {
+	const file, policy, drain = "maintenance.cfg", "policy: gpu\n\ton-drain block\n", "\ndrain: n1\n"
+	s := newSite(t)
+	head := s.push(file, policy+"\nupdate: old\n\tpause 1\n") // as the last release has pushed it
+	s.syncs("applied")
+	s.write("pve/"+file, policy+drain)
+	for _, mode := range []string{"push", "overwrite"} {
+		s.configure("local-changes: " + mode + "\n")
+		if status := s.sync(); strings.Contains(status, "drift") || !strings.Contains(status, "commit: "+head) {
+			t.Errorf("%s: got the status\n%s\nwant the same commit, and no drift", mode, status)
+		}
+		s.has(file, policy+drain)
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/datacenter"
 	"etcpve/cfs/format/firewall"
+	"etcpve/cfs/format/maintenance"
 	"etcpve/cfs/format/redact"
 	"etcpve/cfs/format/rules/merge"
 	"etcpve/cfs/format/rules/owned"
@@ -166,7 +167,13 @@ func (c *comparison) removals(files Files, prune bool) (changes []Change, err er
 			return nil, fmt.Errorf("%s: %w", path, err)
 		} else if reason != "" {
 			c.skip(path, reason)
-		} else if change := c.removal(path, old); change.New == nil || !bytes.Equal(old, change.New) {
+			continue
+		}
+		change := c.removal(path, old)
+		if change.New, err = keepOperations(change, len(c.base[path]) > 0); err != nil {
+			return nil, fmt.Errorf("%s: %w", path, err)
+		}
+		if change.New == nil || !bytes.Equal(old, change.New) {
 			changes = append(changes, change)
 		}
 	}
@@ -258,7 +265,8 @@ func (c *comparison) update(path string) (change Change, err error) {
 		change.Conflicts = []merge.Conflict{{Object: "the whole file", Winner: merge.Wanted}}
 	}
 	change.New = []byte(wanted)
-	return change, nil
+	change.New, err = keepOperations(change, base != nil)
+	return change, err
 }
 
 // separateNamesakes keeps the tree's users apart from those of the source who only have their names, and
@@ -305,6 +313,8 @@ func LocalChanges(tree fs.FS, source Files) (changes []Change, err error) {
 	if err != nil {
 		return nil, err
 	}
+	withOperations := source[maintenance.File]
+	files, source = WithoutOperations(files), WithoutOperations(source)
 	c := &comparison{tree: view.New(tree), source: source, inTree: GuestsOf(files), inSource: GuestsOf(source)}
 	for path, old := range source {
 		change := Change{Path: path, Old: old}
@@ -325,6 +335,12 @@ func LocalChanges(tree fs.FS, source Files) (changes []Change, err error) {
 		g, isGuest := layout.GuestOf(path)
 		if _, isPower := layout.PowerOf(path); source[path] == nil && !isPower && !(isGuest && c.inSource[g.VMID].Kind == g.Kind) {
 			changes = append(changes, Change{Path: path, New: exported(path, content)})
+		}
+	}
+	if i := slices.IndexFunc(changes, func(c Change) bool { return c.Path == maintenance.File }); i >= 0 {
+		changes[i].Old = withOperations // the source keeps those that were committed to it
+		if changes[i].New, err = keepOperations(changes[i], false); err != nil {
+			return nil, fmt.Errorf("%s: %w", maintenance.File, err)
 		}
 	}
 	slices.SortFunc(changes, func(a, b Change) int { return cmp.Compare(a.Path, b.Path) })

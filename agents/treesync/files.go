@@ -104,13 +104,13 @@ func readLimited(source fs.FS, path string, entry fs.DirEntry) ([]byte, error) {
 }
 
 // Export returns the configuration files of a tree as they are kept in a copy: without passwords,
-// and guests without locks, unused volumes and snapshots, with their pending changes applied.
+// drains and updates, and guests without locks, unused volumes and snapshots, with their pending changes applied.
 func Export(tree fs.FS) (Files, error) {
 	files, _, err := Read(tree)
 	for path, content := range files {
 		files[path] = exported(path, content)
 	}
-	return files, err
+	return WithoutOperations(files), err
 }
 
 func exported(path string, content []byte) []byte {
