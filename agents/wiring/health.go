@@ -49,7 +49,7 @@ func (h health) changed() {
 func (h health) publish(ctx context.Context, all []*supervised) {
 	for h.process != proxyProcess && ctx.Err() == nil {
 		if _, err := h.Tree.Stat(".version"); err == nil { // only pmxcfs notices the end of the process
-			if err := (reconcile.Publisher{Tree: h.Tree, Node: h.Node}).Publish(h.report(all), nil); err != nil {
+			if err := (reconcile.Publisher{Tree: h.Tree, Node: h.Node}).Publish(h.report(ctx, all), nil); err != nil {
 				h.log.Debug("health not published", "err", err)
 			}
 		}
@@ -61,7 +61,7 @@ func (h health) publish(ctx context.Context, all []*supervised) {
 	}
 }
 
-func (h health) report(all []*supervised) reconcile.Report {
+func (h health) report(ctx context.Context, all []*supervised) reconcile.Report {
 	r := reconcile.Report{Path: h.healthPath(h.process), Content: []byte{}}
 	for _, s := range all {
 		now, state := s.state(), "running"
@@ -72,7 +72,7 @@ func (h health) report(all []*supervised) reconcile.Report {
 		r.Lines = append(r.Lines, reconcile.Line{Key: "agent " + s.name, Value: fmt.Sprintf(healthFormat, state, now.restarts)})
 	}
 	if h.process == agentsProcess {
-		r.Lines = append(r.Lines, placement.Offer(h.boot("", h.log).IsShuttingDown())...)
+		r.Lines = append(r.Lines, placement.Offer(ctx, h.catalog(), h.boot("", h.log).IsShuttingDown())...)
 	}
 	return r
 }

@@ -167,17 +167,16 @@ func conditions(ctx context.Context, a *Asked) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	rules, err := placement.ReadHARules(view.Of(a.Domain.Tree), layout.Guest{VMID: a.Guest.VMID, Node: a.Node, Kind: a.Domain.Kind}, all)
+	if err != nil {
+		return nil, err
+	}
 	needs.CDImages, needs.SnapshotCDs, needs.Mappings = nil, nil, nil // clients expect them among the local disks and resources
 	allowed, refused := []string{}, method.Record{}
-	for _, node := range all {
-		switch v := placement.Check(needs, node, placement.ReadNode(a.Domain.Tree, node, sample.Node{}), placement.Migration); {
-		case node == a.Node:
-		case slices.Contains(needs.OlderNodes, node):
-			refused[node] = method.Record{"unavailable_storages": append([]string{}, v.MissingStorages...), "obstacles": v.Obstacles,
-				"guest-identity-unsupported": method.Record{"version": "9.1.0", "required-version": "9.3.0"}} // as such releases report their API
-		case v.MissingStorages != nil, v.Obstacles != nil && a.Runs(ctx): // a stopped guest needs no bridge to move
-			refused[node] = method.Record{"unavailable_storages": append([]string{}, v.MissingStorages...), "obstacles": v.Obstacles}
-		default:
+	for _, node := range slices.DeleteFunc(all, func(node string) bool { return node == a.Node }) {
+		if reasons := a.reasonsAgainst(ctx, node, needs, rules.Blockers[node]); reasons != nil {
+			refused[node] = reasons
+		} else {
 			allowed = append(allowed, node)
 		}
 	}
@@ -186,10 +185,36 @@ func conditions(ctx context.Context, a *Asked) (any, error) {
 		"local_disks": a.localDisks(), "local_resources": append([]string{}, a.Domain.Driver.Devices(a.Guest.Config)...),
 		"mapped-resources": []string{}, "mapped-resource-info": method.Record{}, "has-dbus-vmstate": method.Flag(a.Domain.Kind == layout.QEMU),
 	}
+	if len(rules.Companions) > 0 {
+		answer["dependent-ha-resources"] = rules.Companions
+	}
 	if a.Domain.Kind == layout.LXC { // whose method is published with other names
 		answer["allowed-nodes"], answer["not-allowed-nodes"] = allowed, refused
 	}
 	return answer, nil
+}
+
+// reasonsAgainst returns why a guest cannot move to a node, or nil.
+func (a *Asked) reasonsAgainst(ctx context.Context, node string, needs placement.Needs, blockers []placement.Blocker) method.Record {
+	v := placement.Check(needs, node, placement.ReadNode(a.Domain.Tree, node, sample.Node{}), placement.Migration)
+	isOlder := slices.Contains(needs.OlderNodes, node)
+	cannotRun := v.Obstacles != nil && a.Runs(ctx) // a stopped guest needs no bridge to move
+	if v.MissingStorages == nil && blockers == nil && !isOlder && !cannotRun {
+		return nil
+	}
+	reasons := method.Record{"unavailable_storages": append([]string{}, v.MissingStorages...)}
+	if isOlder {
+		reasons["guest-identity-unsupported"] = method.Record{"version": "9.1.0", "required-version": "9.3.0"} // as such releases report their API
+	}
+	var blocking []method.Record
+	for _, b := range blockers {
+		blocking = append(blocking, method.Record{"sid": b.SID, "cause": string(b.Cause)})
+	}
+	if blocking != nil {
+		reasons["blocking-ha-resources"], v.Obstacles = blocking, append(v.Obstacles, "is excluded by an HA rule")
+	}
+	reasons["obstacles"] = v.Obstacles
+	return reasons
 }
 
 // localDisks are the volumes that only the node of a guest has.

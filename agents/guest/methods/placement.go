@@ -65,7 +65,7 @@ func (a *Asked) liveObstacles(target string) []string {
 
 // forStoppedGuest turns the obstacles that only keep a guest from starting into warnings.
 func forStoppedGuest(v placement.Verdict, needs placement.Needs, name string, node placement.Node) placement.Verdict {
-	needs.Bridges, needs.Mappings = nil, nil
+	needs.Prerequisites, needs.NextStart = placement.Prerequisites{}, nil
 	toMove := placement.Check(needs, name, node, placement.Migration).Obstacles
 	toStart := slices.DeleteFunc(v.Obstacles, func(text string) bool { return slices.Contains(toMove, text) })
 	return placement.Verdict{Obstacles: toMove, Warnings: append(toStart, v.Warnings...)}

@@ -9,7 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	"etcpve/agents/guest/prerequisite"
 	"etcpve/agents/network/bridgeport"
+	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/schema"
@@ -17,8 +19,8 @@ import (
 	"etcpve/cfs/layout"
 )
 
-// bridgePrefix marks the name of a bridge among paths and volumes. No storage has such an ID.
-const bridgePrefix = "bridge "
+// These mark bridges and hookscripts among paths and volumes. No storage has such an ID.
+const bridgePrefix, hookPrefix = "bridge ", "hookscript "
 
 // A need is a path, volume or bridge that a container expects on every node.
 type need struct {
@@ -26,8 +28,7 @@ type need struct {
 	isOptional  bool // the container starts without it
 }
 
-// needsOf returns a container's devices, bridges and raw bind mounts, and the paths and volumes
-// that are marked as shared.
+// needsOf returns a container's prerequisites, and the paths and volumes that are marked as shared.
 func needsOf(c *guest.Config) (needs []need) {
 	if c.Kind != layout.LXC {
 		return nil
@@ -36,29 +37,19 @@ func needsOf(c *guest.Config) (needs []need) {
 		_, isDeleted := c.Pending.Deletions()[key]
 		needs = append(needs, need{key, source, isOptional || isDeleted || c.Pending.Has(key)}) // a start applies what is pending
 	}
-	for _, key := range c.Main.Series("dev") {
-		if options, err := c.Main.Values(c.Kind, key); err == nil {
-			add(key, options["path"], true)
+	for _, item := range prerequisite.Of(c.Kind, c.Main) {
+		switch series, _, _ := guest.Series(item.Key); item.Kind {
+		case prerequisite.Bridge:
+			add(item.Key, bridgePrefix+item.Name, false)
+		case prerequisite.Hookscript:
+			add(item.Key, hookPrefix+item.Name, false)
+		default:
+			add(item.Key, item.Name, series == "dev")
 		}
 	}
 	for _, v := range guest.Volumes(c.Kind, c.Main) {
 		if schema.IsTrue(v.Options["shared"], false) {
 			add(v.Key, v.Volume, false)
-		}
-	}
-	for _, key := range c.Main.Series("net") {
-		if options, err := c.Main.Values(c.Kind, key); err == nil && options["bridge"] != "" {
-			add(key, bridgePrefix+options["bridge"], false)
-		}
-	}
-	for _, raw := range c.Main.Raw {
-		fields := strings.Fields(raw.Value) // as in fstab
-		if raw.Key != "lxc.mount.entry" || len(fields) < 4 || !filepath.IsAbs(fields[0]) {
-			continue
-		}
-		options := strings.Split(fields[3], ",")
-		if isBind := slices.Contains(options, "bind") || slices.Contains(options, "rbind"); isBind && !slices.Contains(options, "optional") {
-			add(raw.Key, strings.ReplaceAll(fields[0], `\040`, " "), false)
 		}
 	}
 	return needs
@@ -84,20 +75,15 @@ func (m *Move) checkSources(ctx context.Context) error {
 		if !slices.Contains(there.Missing, n.source) {
 			continue
 		}
-		lack := fmt.Errorf("%s: node '%s' does not have '%s'", n.key, m.Target, strings.TrimPrefix(n.source, bridgePrefix))
-		if !n.isOptional && !hasHook(m.Config.Main) && (m.restart || m.isStartedByHA()) {
+		name, isHook := strings.CutPrefix(strings.TrimPrefix(n.source, bridgePrefix), hookPrefix)
+		lack := fmt.Errorf("%s: node '%s' does not have '%s'", n.key, m.Target, name)
+		mayBeProvided := prerequisite.HasHook(m.Config.Main) && !isHook
+		if !n.isOptional && !mayBeProvided && (m.restart || m.isStartedByHA()) {
 			return fmt.Errorf("%w, so the container could not start there", lack)
 		}
 		m.Log.Warnf("%s", lack)
 	}
 	return nil
-}
-
-// hasHook reports whether a program of the operator runs before a container starts.
-func hasHook(s *guest.Section) bool {
-	return s.Has("hookscript") || slices.ContainsFunc(s.Raw, func(r guest.Raw) bool {
-		return r.Key == "lxc.hook.pre-start" || r.Key == "lxc.hook.pre-mount"
-	})
 }
 
 // isStartedByHA reports whether HA wants the guest to run.
@@ -114,6 +100,8 @@ func (s *session) findMissing(ctx context.Context, sources []string) (missing []
 		if bridge, isBridge := strings.CutPrefix(source, bridgePrefix); isBridge {
 			_, exists := bridgeport.New().MTU(bridge)
 			isGone = !exists
+		} else if script, isHook := strings.CutPrefix(source, hookPrefix); isHook {
+			isGone = s.lacksSnippet(ctx, script)
 		} else if !filepath.IsAbs(source) {
 			isGone, _ = s.IsGone(ctx, source) // the start reports a storage that fails
 		} else if s.Catalog.CheckResponds(ctx, source) == nil {
@@ -125,4 +113,18 @@ func (s *session) findMissing(ctx context.Context, sources []string) (missing []
 		}
 	}
 	return missing
+}
+
+// lacksSnippet leaves it to the start to report a storage that fails.
+func (s *session) lacksSnippet(ctx context.Context, volume string) bool {
+	at, err := s.Catalog.Locate(volume)
+	if err != nil || at.Activate(ctx) != nil {
+		return false
+	}
+	path, err := s.Catalog.Path(volume)
+	if err != nil {
+		return false
+	}
+	_, err = storage.Inspect(ctx, s.Catalog, volume, func(context.Context) (os.FileInfo, error) { return os.Stat(path) })
+	return errors.Is(err, os.ErrNotExist)
 }

@@ -1,13 +1,11 @@
 package placement
 
 import (
-	"cmp"
 	"errors"
 	"io/fs"
 	"maps"
 	"slices"
 
-	"etcpve/agents/guest/guestkit"
 	guestview "etcpve/agents/guest/view"
 	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/pcilayout"
@@ -16,9 +14,7 @@ import (
 	"etcpve/cfs/format/holding"
 	"etcpve/cfs/format/inherited"
 	"etcpve/cfs/format/members"
-	"etcpve/cfs/format/property"
 	"etcpve/cfs/format/schema"
-	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
@@ -28,10 +24,11 @@ type Needs struct {
 	CPUs     int   // 0 for a container, whose cores are only a limit
 	Memory   int64 // bytes
 	Storages []Storage
-	Bridges  []string
-	Mappings []Mapping
-	Devices  []string // the keys that name a device or path of the node without a mapping
 	CDImages []string // on local storages
+
+	Prerequisites
+	NextStart      *Prerequisites // with the pending changes; nil if there are none
+	RestartsToMove bool           // a migration shuts it down, and starts it on the target
 
 	LocalPaths []string // the keys of disks and mount points that forbid a recovery, because they name a path of the node
 
@@ -63,12 +60,6 @@ func (s Storage) isOn(node string) bool {
 	return !s.IsDisabled && (len(s.Nodes) == 0 || slices.Contains(s.Nodes, node))
 }
 
-// A Mapping stands for a device or a directory on each of some nodes.
-type Mapping struct {
-	ID    string
-	Nodes []string
-}
-
 // ReadNeeds returns the needs of a guest as it is configured.
 func ReadNeeds(tree *view.View, g layout.Guest) (n Needs, err error) {
 	c, _, err := tree.Guest(g)
@@ -76,17 +67,18 @@ func ReadNeeds(tree *view.View, g layout.Guest) (n Needs, err error) {
 		return n, err
 	}
 	n.Memory = int64(guest.Memory(g.Kind, c.Main)) << 20
-	for _, nic := range guest.Nets(g.Kind, c.Main) {
-		if nic.Bridge != "" {
-			n.Bridges = append(n.Bridges, nic.Bridge)
+	if n.Prerequisites, err = readPrerequisites(tree, g.Kind, c.Main); err != nil {
+		return n, err
+	}
+	if c.Pending.Len() > 0 {
+		next, err := readPrerequisites(tree, g.Kind, c.NextStart())
+		if n.NextStart = &next; err != nil {
+			return n, err
 		}
 	}
-	if g.Kind == layout.LXC {
-		n.Devices = guestkit.LocalMounts(c.Main)
-	} else {
+	if n.RestartsToMove = g.Kind == layout.LXC; g.Kind == layout.QEMU {
 		n.CPUs = guestview.Guest{Config: c}.CPUs()
 		n.UnfitNodes, _ = pcilayout.UnfitNodes(tree, c) // what is not known does not count against a node
-		err = n.readDevices(tree, c.Main)
 	}
 	if g.Kind == layout.QEMU && c.Main.Identity().UID != "" {
 		if m, failure := tree.Members(); failure == nil { // what is not known does not count against a node
@@ -94,7 +86,7 @@ func ReadNeeds(tree *view.View, g layout.Guest) (n Needs, err error) {
 		}
 	}
 	n.readLocalPaths(tree, g, c.Main)
-	err = errors.Join(err, n.readVolumes(tree, c))
+	err = n.readVolumes(tree, c)
 	return n, err
 }
 
@@ -121,16 +113,15 @@ func parseStorages(text string) map[string]Storage {
 }
 
 func (n *Needs) readVolumes(tree *view.View, c *guest.Config) error {
-	storages, e1 := view.Parsed(tree, storage.File, parseStorages)
-	file, e2 := tree.Storages()
-	if err := cmp.Or(e1, e2); err != nil {
+	file, err := tree.Storages()
+	if err != nil {
 		return err
 	}
 	for _, v := range guest.Volumes(c.Kind, c.Main) {
 		id, _, isOnStorage := v.Storage()
-		s, isDefined := storages[id]
-		if !isDefined {
-			s = Storage{ID: id, IsDisabled: true}
+		s, err := readStorageOf(tree, v.Volume)
+		if err != nil {
+			return err
 		}
 		if isOnStorage && !slices.ContainsFunc(n.Storages, func(s Storage) bool { return s.ID == id }) {
 			n.Storages = append(n.Storages, s)
@@ -162,40 +153,4 @@ func (n *Needs) readVolumes(tree *view.View, c *guest.Config) error {
 		return nil
 	}
 	return err
-}
-
-// mappedSeries are the keys of a VM that can name a mapping.
-var mappedSeries = []struct{ series, option, kind string }{{"hostpci", "mapping", "pci"}, {"usb", "mapping", "usb"}, {"virtiofs", "dirid", "directory"}}
-
-func (n *Needs) readDevices(tree *view.View, s *guest.Section) error {
-	for _, m := range mappedSeries {
-		for _, key := range s.Series(m.series) {
-			options, _ := s.Values(layout.QEMU, key) // the start reports an invalid line
-			if id := options[m.option]; id != "" {
-				mapping, err := readMapping(tree, m.kind, id)
-				if err != nil {
-					return err
-				}
-				n.Mappings = append(n.Mappings, mapping)
-			} else if m.series == "hostpci" { // a VM starts without its USB device
-				n.Devices = append(n.Devices, key)
-			}
-		}
-	}
-	return nil
-}
-
-func readMapping(tree *view.View, kind, id string) (Mapping, error) {
-	text, err := tree.Text("mapping/" + kind + ".cfg")
-	s, _ := section.ParseDocument(text, kind).Section(id) // a missing one has no nodes
-	m := Mapping{ID: id}
-	for _, e := range s.Entries {
-		parts, _ := property.Split(e.Value) // nor has an invalid line
-		for _, p := range parts {
-			if e.Key == "map" && p.Key == "node" {
-				m.Nodes = append(m.Nodes, p.Value)
-			}
-		}
-	}
-	return m, err
 }

@@ -1,8 +1,14 @@
 package placement
 
 import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/vishvananda/netlink"
 
@@ -17,16 +23,28 @@ const (
 	shutdownKey    = "shutdown"
 	bridgeKey      = "bridge"
 	bridgeCountKey = "bridges" // shows that the list is there, and complete
+
+	snippetKey, snippetCountKey = "snippet ", "snippets " // likewise, each followed by a storage
+)
+
+// Limits of the list of a storage's snippets. Beyond them, they are unknown.
+const (
+	snippetsTimeout = time.Second
+	maxSnippets     = 300
 )
 
 // Offer returns those lines. They belong at the end of the status of the process "agents".
-func Offer(isShuttingDown bool) (lines []reconcile.Line) {
+func Offer(ctx context.Context, catalog storage.Catalog, isShuttingDown bool) (lines []reconcile.Line) {
 	if isShuttingDown {
 		lines = append(lines, reconcile.Line{Key: shutdownKey, Value: "begun"})
 	}
+	return slices.Concat(lines, offerBridges(), offerSnippets(ctx, catalog))
+}
+
+func offerBridges() []reconcile.Line {
 	links, err := netlink.LinkList()
 	if err != nil { // the bridges are then unknown
-		return lines
+		return nil
 	}
 	var bridges []reconcile.Line
 	for _, l := range links {
@@ -36,7 +54,48 @@ func Offer(isShuttingDown bool) (lines []reconcile.Line) {
 			bridges = append(bridges, reconcile.Line{Key: bridgeKey, Value: name})
 		}
 	}
-	return append(append(lines, reconcile.Line{Key: bridgeCountKey, Value: strconv.Itoa(len(bridges))}), bridges...)
+	return append([]reconcile.Line{{Key: bridgeCountKey, Value: strconv.Itoa(len(bridges))}}, bridges...)
+}
+
+// offerSnippets lists the snippets of the node's local storages. It activates none.
+func offerSnippets(ctx context.Context, catalog storage.Catalog) (lines []reconcile.Line) {
+	ctx, cancel := context.WithTimeout(ctx, snippetsTimeout)
+	defer cancel()
+	configs, _ := catalog.Configs() // without them, all snippets are unknown
+	for _, c := range configs {
+		dir, err := c.Subdir(storage.Snippets)
+		if s := StorageOf(c); err != nil || !s.IsLocal || !s.isOn(catalog.Node) || c.Keeps(storage.Snippets) != nil {
+			continue
+		}
+		entries, err := storage.Inspect(ctx, catalog, dir, func(context.Context) ([]os.DirEntry, error) { return os.ReadDir(dir) })
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if len(entries) > maxSnippets {
+			continue
+		}
+		lines = append(lines, reconcile.Line{Key: snippetCountKey + c.ID, Value: strconv.Itoa(len(entries))})
+		for _, e := range entries {
+			lines = append(lines, reconcile.Line{Key: snippetKey + c.ID, Value: e.Name()})
+		}
+	}
+	return lines
+}
+
+// parseSnippets leaves out a storage whose list did not fit into the status.
+func parseSnippets(lines []reconcile.Line) map[string][]string {
+	listed, complete := map[string][]string{}, map[string][]string{}
+	for _, line := range lines {
+		if id, isSnippet := strings.CutPrefix(line.Key, snippetKey); isSnippet {
+			listed[id] = append(listed[id], id+":"+storage.Snippets+"/"+line.Value)
+		}
+	}
+	for _, line := range lines {
+		if id, isCount := strings.CutPrefix(line.Key, snippetCountKey); isCount && line.Value == strconv.Itoa(len(listed[id])) {
+			complete[id] = listed[id]
+		}
+	}
+	return complete
 }
 
 // A Node is what a node has reported of itself. Figures that it has not reported are 0.
@@ -48,6 +107,8 @@ type Node struct {
 	InactiveStorages []string
 	Bridges          []string
 	ListsBridges     bool // if not, it may have any
+
+	Snippets map[string][]string // the volume IDs on each local storage that it has listed
 }
 
 // ReadNode describes a node by its statuses and its newest sample.
@@ -61,7 +122,7 @@ func ReadNode(tree pvefs.Tree, name string, s sample.Node) Node {
 	case offer.Value(shutdownKey) != "":
 		n.Unavailable = "is shutting down"
 	}
-	n.Bridges = offer.Values(bridgeKey)
+	n.Bridges, n.Snippets = offer.Values(bridgeKey), parseSnippets(offer.Lines())
 	n.ListsBridges = offer.Value(bridgeCountKey) == strconv.Itoa(len(n.Bridges))
 	return n
 }

@@ -44,18 +44,13 @@ func Check(g Needs, name string, n Node, way Way) (v Verdict) {
 	if slices.Contains(g.OlderNodes, name) {
 		v.Obstacles = append(v.Obstacles, "runs an older release, which cannot read the guest's uid")
 	}
-	for _, bridge := range g.Bridges {
-		if n.ListsBridges && !slices.Contains(n.Bridges, bridge) {
-			v.Obstacles = append(v.Obstacles, "has no bridge "+bridge)
-		}
+	starts := way == Recovery || g.RestartsToMove
+	if starts && g.NextStart != nil {
+		g.Prerequisites = *g.NextStart
 	}
+	v.checkPrerequisites(g.Prerequisites, name, n, starts)
 	if slices.Contains(g.UnfitNodes, name) {
 		v.Obstacles = append(v.Obstacles, pcilayout.Unfit)
-	}
-	for _, m := range g.Mappings {
-		if !slices.Contains(m.Nodes, name) {
-			v.Obstacles = append(v.Obstacles, "is not in the mapping "+m.ID)
-		}
 	}
 	v.checkPaths(g, way)
 	if n.CPUs > 0 && g.CPUs > n.CPUs {

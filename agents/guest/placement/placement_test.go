@@ -1,11 +1,14 @@
 package placement
 
 import (
+	"errors"
 	"fmt"
+	"os"
 	"testing"
 	"testing/fstest"
 
 	"etcpve/agents/kit/sample"
+	"etcpve/agents/storage"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/pvefs"
@@ -32,6 +35,11 @@ func TestCheck(t *testing.T) {
 		{"ide2: none,media=cdrom\n\n[old]\nide2: local:iso/x.iso,media=cdrom", Recovery, "[] [] []"},
 		{"net0: virtio,bridge=vmbr7", Recovery, "[has no bridge vmbr7] [] []"},
 		{"hostpci0: mapping=gpu\nhostpci1: mapping=nic\nhostpci2: 01:00.0", Recovery, "[is not in the mapping gpu] [] [may lack the device or path of hostpci2]"},
+		{"net0: virtio,bridge=vmbr0\n\n[PENDING]\nnet0: virtio,bridge=vmbr7", Migration, "[] [] []"},
+		{"net0: virtio,bridge=vmbr0\n\n[PENDING]\nnet0: virtio,bridge=vmbr7", Recovery, "[has no bridge vmbr7] [] []"},
+		{"hookscript: nas:snippets/h", Recovery, "[] [] []"},
+		{"hookscript: san:snippets/h", Recovery, "[lacks the storage of the snippet san:snippets/h] [] []"},
+		{"hookscript: local:snippets/h", Recovery, "[] [] [may lack the local snippet local:snippets/h]"},
 		{"cores: 8\nmemory: 2048", Recovery, "[] [has only 4 CPUs has only 1024 of 2048 MiB free] []"},
 	} {
 		g := layout.Guest{VMID: 100, Node: "n1", Kind: layout.QEMU}
@@ -55,6 +63,35 @@ func TestTheCacheOfZFSCountsAsFreeMemory(t *testing.T) {
 	for want, s := range map[int64]sample.Node{0: {}, 3: {MemoryFree: sample.Count(3)}, 7: {MemoryFree: sample.Count(3), ARC: sample.Count(4)}} {
 		if got := ReadNode(pvefs.At(t.TempDir()), "n2", s).Free; got != want {
 			t.Errorf("got %d free bytes, want %d", got, want)
+		}
+	}
+}
+
+func TestANodeTellsWhichLocalSnippetsItHas(t *testing.T) {
+	const drive = "ide2: own:cloudinit\n"
+	dir, tree := t.TempDir(), pvefs.At(t.TempDir())
+	storages := []byte("dir: own\n\tpath " + dir + "\n\tcontent snippets,images\n")
+	if err := errors.Join(tree.Save("storage.cfg", storages), os.CopyFS(dir, fstest.MapFS{"snippets/the hook": {}})); err != nil {
+		t.Fatal(err)
+	}
+	n2 := Node{Snippets: parseSnippets(offerSnippets(t.Context(), storage.Catalog{Tree: tree, Node: "n2"}))}
+	for _, c := range []struct {
+		kind   layout.Kind
+		config string
+		way    Way
+		want   string // obstacles and warnings
+	}{
+		{layout.QEMU, "hookscript: own:snippets/the hook", Recovery, "[] []"},
+		{layout.QEMU, drive + "cicustom: vendor=own:snippets/u", Recovery, "[lacks the local snippet own:snippets/u] []"},
+		{layout.QEMU, drive + "cicustom: vendor=own:snippets/u", Migration, "[] [lacks the local snippet own:snippets/u]"},
+		{layout.QEMU, drive + "cicustom: vendor=own:snippets/u\nhookscript: own:snippets/the hook", Recovery, "[] [lacks the local snippet own:snippets/u]"},
+		{layout.LXC, "hookscript: own:snippets/h", Migration, "[lacks the local snippet own:snippets/h] []"},
+	} {
+		g := layout.Guest{VMID: 100, Node: "n1", Kind: c.kind}
+		needs, err := ReadNeeds(view.New(fstest.MapFS{g.Path(): {Data: []byte(c.config + "\n")}, "storage.cfg": {Data: storages}}), g)
+		v := Check(needs, "n2", n2, c.way)
+		if got := fmt.Sprint(v.Obstacles, v.Warnings); err != nil || got != c.want {
+			t.Errorf("%q: got %s, %v; want %s", c.config, got, err, c.want)
 		}
 	}
 }

@@ -5,47 +5,23 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 
 	"golang.org/x/sys/unix"
 
 	"etcpve/agents/guest/job"
+	"etcpve/agents/guest/prerequisite"
 	"etcpve/cfs/format/guest"
-	"etcpve/cfs/format/schema"
-	"etcpve/cfs/layout"
 )
 
 // checkHost reports the hookscript, snippets, bridges and devices that the node lacks.
 func (c *Checker) checkHost(ctx context.Context, config *guest.Config, f *Findings) {
-	if script := config.Main.Get("hookscript"); script != "" {
-		err := c.find(ctx, script, false)
-		if err == nil { // the storage answers
-			err = job.CheckHook(c.Catalog, script)
-		}
-		if err != nil {
-			f.missing("hookscript", err)
-		}
-	}
-	if config.Kind == layout.QEMU {
-		snippets, _ := config.Main.Values(config.Kind, "cicustom") // what cannot be read is reported as a bad line
-		delete(snippets, schema.Unread)
-		for _, kind := range slices.Sorted(maps.Keys(snippets)) {
-			if err := c.find(ctx, snippets[kind], false); err != nil {
-				missingUnlessHooked(config, "cicustom", err, f)
-			}
-		}
-	}
-	for _, n := range guest.Nets(config.Kind, config.Main) {
-		if bridge := n.Options["bridge"]; bridge != "" && !hasInterface(bridge) {
-			missingUnlessHooked(config, n.Key, fmt.Errorf("bridge '%s' does not exist on node %s", bridge, c.Catalog.Node), f)
-		}
-	}
-	for _, key := range config.Main.Series("dev") {
-		if o, err := config.Main.Values(config.Kind, key); err == nil {
-			if _, err := os.Stat(o["path"]); err != nil {
-				missingUnlessHooked(config, key, err, f)
-			}
+	for _, item := range prerequisite.Of(config.Kind, config.Main) {
+		err := c.findPrerequisite(ctx, item)
+		if err != nil && item.Kind == prerequisite.Hookscript {
+			f.missing(item.Key, err)
+		} else if err != nil {
+			missingUnlessHooked(config, item.Key, err, f)
 		}
 	}
 	if c.Devices != nil {
@@ -56,9 +32,27 @@ func (c *Checker) checkHost(ctx context.Context, config *guest.Config, f *Findin
 	}
 }
 
+// findPrerequisite says why a start would not find an item. It leaves mappings and PCI devices to c.Devices.
+func (c *Checker) findPrerequisite(ctx context.Context, item prerequisite.Item) error {
+	switch item.Kind {
+	case prerequisite.Hookscript:
+		if err := c.find(ctx, item.Name, false); err != nil { // first, because it does not wait for a storage that hangs
+			return err
+		}
+		return job.CheckHook(c.Catalog, item.Name)
+	case prerequisite.Snippet, prerequisite.Path:
+		return c.find(ctx, item.Name, false)
+	case prerequisite.Bridge:
+		if !hasInterface(item.Name) {
+			return fmt.Errorf("bridge '%s' does not exist on node %s", item.Name, c.Catalog.Node)
+		}
+	}
+	return nil
+}
+
 // missingUnlessHooked notes something that a start would not find, unless a hookscript creates it.
 func missingUnlessHooked(c *guest.Config, key string, err error, f *Findings) {
-	if !c.Main.Has("hookscript") {
+	if !prerequisite.HasHook(c.Main) {
 		f.missing(key, err)
 		return
 	}

@@ -256,6 +256,11 @@ func TestTasks(t *testing.T) {
 	if end := n.done("POST n1/qemu/100/migrate target=n2", "hamigrate"); end != "OK" {
 		t.Error(end)
 	}
+	n.Put("ha/rules.cfg", "node-affinity: home\n\tresources vm:100\n\tnodes n1\n\tstrict 1\n")
+	const forbidden = `"not_allowed_nodes":{"n2":{"blocking-ha-resources":[{"cause":"node-affinity","sid":"vm:100"}]`
+	if status, body := n.ask("GET n1/qemu/100/migrate", resttest.Root); status != 200 || !strings.Contains(body, forbidden) {
+		t.Errorf("got %d %s, want %s", status, body, forbidden)
+	}
 	if end := n.done("DELETE n1/qemu/301", "qmdestroy"); end != "OK" { // nobody else could remove its base image
 		t.Error(end)
 	}

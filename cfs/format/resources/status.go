@@ -19,6 +19,16 @@ type ServiceStatus struct {
 	Target string `json:"target"`
 }
 
+// StayingOn returns those of some services that are on a node and are not leaving it.
+func (s Status) StayingOn(node string, sids []string) (staying []string) {
+	for _, sid := range sids {
+		if service := s.Services[sid]; service.Node == node && (service.Target == "" || service.Target == node) {
+			staying = append(staying, sid)
+		}
+	}
+	return staying
+}
+
 // ParseStatus reads the text of StatusFile, which is empty until HA is used.
 func ParseStatus(text string) (s Status, err error) {
 	if text != "" {

@@ -107,10 +107,8 @@ func (c cluster) whyNotThere(sid, target string) string {
 	all, _ := rules.Parse(c.read(resources.RulesFile))
 	_, sound := rules.Check(all, slices.Sorted(maps.Keys(c.status.Nodes)))
 	var rivals []string
-	for _, other := range rules.Derive(sound).Apart(sid) {
-		if s := c.status.Services[other]; s.Node == target && cmp.Or(s.Target, target) == target {
-			rivals = append(rivals, "'"+other+"'")
-		}
+	for _, other := range c.status.StayingOn(target, rules.Derive(sound).Apart(sid)) {
+		rivals = append(rivals, "'"+other+"'")
 	}
 	if rivals != nil {
 		return "negative affinity with " + strings.Join(rivals, ", ") + " there"
