@@ -63,6 +63,8 @@ func (s *Service) MayRunOn(node string) bool {
 // NodeRequest is what operators asked of a node.
 type NodeRequest struct {
 	Maintenance Flag `json:"maintenance,omitempty"`
+	// EvacuateVMs is the maintenance mode for VMs alone. The node stays online, and its LRM works as usual.
+	EvacuateVMs Flag `json:"evacuate_vms,omitempty"`
 }
 
 // Disarm records that HA is, or is about to be, switched off.

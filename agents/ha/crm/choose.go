@@ -20,7 +20,11 @@ const (
 // move, and notes a target that it has to do without because of failed moves.
 func (r *round) choose(t task, p preference) string {
 	t.s.FailedTarget = ""
-	if node := r.chooseAmong(r.onlineNodes, t, p); node == "" || node == t.s.Node {
+	open := r.onlineNodes
+	if r.isEvacuated(t.sid, t.s.Node) {
+		open = r.fittingNodes(t.sid)
+	}
+	if node := r.chooseAmong(open, t, p); node == "" || node == t.s.Node {
 		return node
 	}
 	fitting := r.fittingNodes(t.sid)
@@ -47,6 +51,9 @@ func (r *round) chooseAmong(nodes []string, t task, p preference) string {
 	}
 	if len(apart) > 0 {
 		preferred = keep(preferred, func(node string) bool { return !apart[node] })
+	}
+	if home := t.s.MaintenanceNode; p == stay && home != here && slices.Contains(preferred, home) && r.canCompanionsFollow(t.sid, home) {
+		return home
 	}
 	if node, found := gather(preferred, together); found {
 		preferred = []string{node}
@@ -131,6 +138,23 @@ func (r *round) company(sid string) (together map[string]int, apart map[string]b
 		}
 	}
 	return together, apart
+}
+
+// canCompanionsFollow reports whether all running services that belong with one can return to a node
+// with it. If one could not, it would draw the others back.
+func (r *round) canCompanionsFollow(sid, home string) bool {
+	for _, other := range r.constraints.Together(sid) {
+		use := r.usage.Of(other)
+		if at := cmp.Or(use.Target, use.Node); at == "" || at == home {
+			continue
+		}
+		s := r.status.Services[other]
+		isWilling := s.State == ha.Started && r.online(s.Node) && r.view.Resources[other].Failback
+		if !isWilling || r.fit(other, home).Obstacle != "" || r.isPinned(other, home) || r.isPaused(other, home) {
+			return false
+		}
+	}
+	return true
 }
 
 // gather returns the node with most companions, if there are any.

@@ -27,6 +27,7 @@ var verbs = map[string]struct {
 	"relocate":                 {2, always, (*round).orderMotion},
 	"stop":                     {2, hasTimeout, (*round).orderStop},
 	"enable-node-maintenance":  {1, always, (*round).orderMaintenance},
+	"evacuate-vms":             {1, always, (*round).orderEvacuation},
 	"disable-node-maintenance": {1, always, (*round).orderService},
 	"disarm-ha":                {1, hasDisarmMode, (*round).orderDisarm},
 	"arm-ha":                   {0, always, (*round).orderArm},
@@ -124,10 +125,18 @@ func (r *round) orderMaintenance(o order) {
 	}
 }
 
+// orderEvacuation has the VMs leave a node until it is put back into service.
+func (r *round) orderEvacuation(o order) {
+	r.log.Info("got crm command: %s", o.line)
+	request := r.status.Requests[o.args[0]]
+	request.EvacuateVMs = true
+	r.status.Requests[o.args[0]] = request
+}
+
 // orderService puts a node back into service.
 func (r *round) orderService(o order) {
 	node := o.args[0]
-	if s := r.nodeState(node); s != ha.Maintenance {
+	if s := r.nodeState(node); s != ha.Maintenance && !r.status.Requests[node].EvacuateVMs {
 		r.log.Warn("clearing maintenance of node %s requested, but it's in state %s", node, s)
 	}
 	delete(r.status.Requests, node)

@@ -231,6 +231,11 @@ func unfinished(v *View) bool {
 			return true
 		}
 	}
+	for node := range v.Status.Requests {
+		if !v.isMember(node) {
+			return true
+		}
+	}
 	return len(v.Commands) > 0 || len(v.Status.Services) > 0 || v.Status.Disarm != nil
 }
 

@@ -40,6 +40,18 @@ func (r *round) judgeNodes() {
 			r.setNode(node, absent(r.nodeState(node), r.modes[node], member))
 		}
 	}
+	r.forgetFormerMembers()
+}
+
+// forgetFormerMembers ends the maintenance of removed nodes, and the wish of services to return to them.
+// A node that joins later under the same name is another one.
+func (r *round) forgetFormerMembers() {
+	maps.DeleteFunc(r.status.Requests, func(node string, _ ha.NodeRequest) bool { return !r.view.isMember(node) })
+	for _, s := range r.status.Services {
+		if !r.view.isMember(s.MaintenanceNode) {
+			s.MaintenanceNode = ""
+		}
+	}
 }
 
 // present returns the next state of a connected node.

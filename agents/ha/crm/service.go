@@ -183,6 +183,9 @@ func (r *round) started(t task) {
 		// it; the motion then finds the node away and asks for the fence again.
 		s.MaintenanceNode = s.Node
 	}
+	if r.isEvacuated(t.sid, s.Node) {
+		s.MaintenanceNode = s.Node
+	}
 	if t.config.Request != ha.WantStarted || s.State == ha.Started && r.waitsForItsNode(t) {
 		r.enter(t.sid, ha.RequestStop, values{})
 		return
@@ -280,7 +283,7 @@ func (r *round) evaluate(t task) {
 		r.log.Warn("Start Error Recovery: Tried all available nodes for service '%s', retry start on current node. Tried nodes: %s",
 			t.sid, strings.Join(s.FailedNodes, ", "))
 	}
-	if s.MaintenanceNode == s.Node && r.online(s.Node) {
+	if s.MaintenanceNode == s.Node && r.online(s.Node) && !r.isEvacuated(t.sid, s.Node) {
 		r.log.Info("service '%s': clearing stale maintenance node '%s' setting (is current node)", t.sid, s.Node)
 		s.MaintenanceNode = ""
 	}
@@ -298,6 +301,7 @@ func (r *round) leave(t task, node string) {
 	case node:
 		r.log.Info("moving service '%s' back to '%s', node came back from maintenance.", t.sid, node)
 		s.MaintenanceNode = ""
+		r.recallCompanions(t.sid, node)
 	default:
 		r.log.Info("dropping maintenance fallback node '%s' for '%s'", s.MaintenanceNode, t.sid)
 		s.MaintenanceNode = ""
@@ -312,6 +316,15 @@ func (r *round) leave(t task, node string) {
 		r.log.Info("relocate service '%s' to node '%s'", t.sid, node)
 	}
 	r.enter(t.sid, motion, values{node: s.Node, target: node})
+}
+
+// recallCompanions has the services that belong with one return with it, also those that have joined it meanwhile.
+func (r *round) recallCompanions(sid, home string) {
+	for _, other := range r.constraints.Together(sid) {
+		if s := r.status.Services[other]; s != nil && s.State == ha.Started && s.Node != home {
+			s.MaintenanceNode = home
+		}
+	}
 }
 
 // frozen waits for the service's LRM. A move that was ordered meanwhile, as during an upgrade, follows then.

@@ -44,9 +44,16 @@ func (r *round) isPaused(sid, target string) bool {
 	return f.count >= freeAttempts && r.view.Now < f.last+min((f.count-freeAttempts+1)*pauseStep, maxPause)
 }
 
-// fit judges a node for a service. Its own node always fits.
+// isEvacuated reports whether a service has to stay off a node that is online.
+func (r *round) isEvacuated(sid, node string) bool {
+	return bool(r.status.Requests[node].EvacuateVMs) && !isContainer(sid)
+}
+
+// fit judges a node for a service. Its own node fits unless it is evacuated.
 func (r *round) fit(sid, node string) Fit {
 	switch {
+	case r.isEvacuated(sid, node):
+		return Fit{Obstacle: "takes no VMs during its update"}
 	case node == r.status.Services[sid].Node:
 		return Fit{}
 	case bool(r.view.LRMs[node].IsStopped):

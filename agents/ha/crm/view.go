@@ -38,6 +38,11 @@ type View struct {
 	Check func(Move) Fit
 }
 
+func (v *View) isMember(node string) bool {
+	_, found := v.Members[node]
+	return found
+}
+
 // A Move is a possible change of a service's node.
 type Move struct {
 	SID, Target string

@@ -47,7 +47,8 @@ func (s crmStore) readCopies(v *crm.View) error {
 			continue
 		}
 		pinned := ""
-		if g.Kind == layout.LXC || v.LRMs[g.Node].Mode == ha.ModeMaintenance {
+		hasToLeave := v.LRMs[g.Node].Mode == ha.ModeMaintenance || bool(v.Status.Requests[g.Node].EvacuateVMs)
+		if g.Kind == layout.LXC || hasToLeave {
 			pinned = files.WhyNoLiveMigration(tree, g, "")
 		}
 		switch {
