@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"etcpve/agents/guest/power"
+	hafiles "etcpve/agents/ha/files"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/maintenance/plan"
@@ -88,7 +89,7 @@ type Desired struct {
 
 // hasWork reports whether the node needs a look at the cluster.
 func (d Desired) hasWork() bool {
-	return !d.Records[d.Node].IsIdle() || slices.Contains(d.Drained, d.Node) || d.Turn() != "" || d.Balances()
+	return !d.Records[d.Node].IsIdle() || slices.Contains(d.Drained, d.Node) || d.Turn() != "" || d.Balances() || len(d.Removed) > 0
 }
 
 // Desired reads the file and the records. Without a file, only the node's own record matters.
@@ -115,7 +116,19 @@ func readDesired(v *view.View, node string) (d Desired, err error) {
 			return d, err
 		}
 	}
+	for _, name := range d.Drained {
+		if _, isMember := d.Records[name]; !isMember && wasDrainedMember(v, name) {
+			d.Removed = append(d.Removed, name)
+		}
+	}
 	return d, nil
+}
+
+// wasDrainedMember tells a former member from a mistyped or future one, and from the new name of a
+// node that is being renamed, which has no status of an LRM yet.
+func wasDrainedMember(v *view.View, name string) bool {
+	hasRun, _ := v.Exists(hafiles.LRMStatus(name)) // in doubt, its drain stays
+	return hasRun && maintenance.IsDraining(v, name)
 }
 
 // Plan returns the next step, if there is one.

@@ -19,12 +19,16 @@ import (
 
 // The commands of HA's manager for a node's maintenance mode.
 const (
-	enableHA  = "enable-node-maintenance "
-	disableHA = "disable-node-maintenance "
+	enableHA    = "enable-node-maintenance "
+	evacuateVMs = "evacuate-vms "
+	disableHA   = "disable-node-maintenance "
 )
 
 // Apply saves the record before it acts, so that after a crash the node still knows what it owes.
 func (a *Agent) Apply(ctx context.Context, _ string, action *plan.Action) error {
+	if action.Verb == plan.ForgetNode {
+		return maintenance.ForgetNode(ctx, a.Tree, action.Target)
+	}
 	if action.Verb == plan.DisableHA { // a debt is paid before it is forgotten
 		if err := (hafiles.Tree{Root: a.Tree}).Queue(ctx, disableHA+a.Node); err != nil {
 			return err
@@ -77,6 +81,8 @@ func (a *Agent) perform(ctx context.Context, action *plan.Action) (upid string, 
 	switch g := action.Guest; action.Verb {
 	case plan.EnableHA:
 		return "", hafiles.Tree{Root: a.Tree}.Queue(ctx, enableHA+a.Node)
+	case plan.EvacuateVMs:
+		return "", hafiles.Tree{Root: a.Tree}.Queue(ctx, evacuateVMs+a.Node)
 	case plan.Reboot:
 		return post("/nodes/"+a.Node+"/status", schema.Values{"command": "reboot"})
 	case plan.Refresh:

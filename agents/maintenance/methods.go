@@ -23,6 +23,7 @@ import (
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
 )
 
 // Table returns the methods. Proxmox VE has none of them.
@@ -240,6 +241,9 @@ func (o Options) warnOfBlockers(ctx context.Context, c *method.Call, d Desired, 
 		moves, err := o.moves(ctx, d)
 		if err != nil {
 			return err
+		}
+		if c.Values["reboot"] == maintenance.Never {
+			moves = slices.DeleteFunc(moves, func(m plan.Move) bool { return m.Guest.Kind == layout.LXC })
 		}
 		for _, reason := range plan.Blockers(moves) {
 			c.Warnf("warning: node %s cannot be drained now: %s", d.Node, reason)

@@ -60,8 +60,9 @@ type cluster struct {
 func (o Options) readCluster(d Desired) (c *cluster, err error) {
 	c = &cluster{Observed: plan.Observed{Now: time.Now(), Nodes: map[string]plan.Node{}}, options: o, desired: d, tree: view.Of(o.Tree)}
 	m, e1 := c.tree.Members()
-	status, e2 := hafiles.Tree{Root: o.Tree}.Status()
-	if err := cmp.Or(e1, e2, c.readHA(status)); err != nil {
+	queued, e2 := hafiles.Tree{Root: o.Tree}.Queued() // before the status, which the master writes before it empties the queue
+	status, e3 := hafiles.Tree{Root: o.Tree}.Status()
+	if err := cmp.Or(e1, e2, e3, c.readHA(status, queued)); err != nil {
 		return c, err
 	}
 	if c.samples, err = sample.Read(o.Tree); err != nil {
@@ -84,25 +85,31 @@ func (o Options) readCluster(d Desired) (c *cluster, err error) {
 	return c, nil
 }
 
-func (c *cluster) readHA(status ha.ManagerStatus) error {
+func (c *cluster) readHA(status ha.ManagerStatus, queued []string) error {
 	node := c.desired.Node
-	services, e1 := c.tree.HA()
-	queued, e2 := hafiles.Tree{Root: c.options.Tree}.Queued()
+	services, err := c.tree.HA()
 	for sid := range services {
 		c.HA.InUse = c.HA.InUse || services.Managed(sid)
 	}
-	c.HA.Disarmed, c.HA.Maintenance = status.Disarm != nil, bool(status.Requests[node].Maintenance)
+	request := status.Requests[node]
+	c.HA.Disarmed, c.HA.Maintenance, c.HA.EvacuatesVMs = status.Disarm != nil, bool(request.Maintenance), bool(request.EvacuateVMs)
 	lrm, _ := hafiles.Tree{Root: c.options.Tree}.LRM(node) // it only explains why guests stay
 	c.HA.IsStopped = bool(lrm.IsStopped)
 	for _, command := range queued {
-		if command == enableHA+node || command == disableHA+node {
-			c.HA.Maintenance = command == enableHA+node
+		switch command {
+		case enableHA + node:
+			c.HA.Maintenance = true
+		case evacuateVMs + node:
+			c.HA.EvacuatesVMs = true
+		case disableHA + node:
+			c.HA.Maintenance, c.HA.EvacuatesVMs = false, false
 		}
 	}
-	isLeaving := !c.HA.Maintenance && (status.Nodes[node] == ha.Maintenance || bool(status.Requests[node].Maintenance))
+	isStillClosed := status.Nodes[node] == ha.Maintenance || request != ha.NodeRequest{}
+	isLeaving := isStillClosed && !c.HA.Maintenance && !c.HA.EvacuatesVMs
 	isMoving := slices.ContainsFunc(status.SIDs(), func(sid string) bool { return status.Services[sid].State.Moving() })
 	c.HA.IsMoving = c.HA.InUse && (isLeaving || isMoving)
-	return cmp.Or(e1, e2)
+	return err
 }
 
 func (a *Agent) observeTask(t maintenance.Task) (plan.TaskState, error) {

@@ -16,17 +16,18 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"etcpve/cfs/cli"
 	"etcpve/cfs/cluster"
 	"etcpve/cfs/control"
 	"etcpve/cfs/format/cephcluster"
 	"etcpve/cfs/format/corosync"
+	"etcpve/cfs/format/maintenance"
 	"etcpve/cfs/format/property"
 	"etcpve/cfs/join"
 	"etcpve/cfs/layout/pvefs"
 	"etcpve/cfs/peer"
-
-	"golang.org/x/sys/unix"
 )
 
 // Waits of the verbs.
@@ -436,6 +437,9 @@ func delnode(ctx context.Context, c *cli.Call) error {
 		return nil // a trial beside the node itself is mounted somewhere else
 	}
 	p := mountedTree{mount: pvefs.At(defaultMount), say: func(string, ...any) {}}
+	if err := maintenance.ForgetNode(ctx, p.mount, node); err != nil {
+		fmt.Fprintf(c.Err, "warning: the drain and the maintenance state of node %s are not removed yet: %v\n", node, err)
+	}
 	if err := p.revokeTicketKey(ctx); err != nil {
 		return fmt.Errorf("node %s can still make login tickets for the cluster; see \"Replacing the keys\" in pvecm(1): %w", node, err)
 	}

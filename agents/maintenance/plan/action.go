@@ -12,7 +12,9 @@ type Verb string
 const (
 	Note        Verb = "note"
 	EnableHA    Verb = "enable maintenance mode"
+	EvacuateVMs Verb = "evacuate VMs"
 	DisableHA   Verb = "disable maintenance mode"
+	ForgetNode  Verb = "forget"
 	Reboot      Verb = "reboot"
 	StartPaused Verb = "start paused"
 

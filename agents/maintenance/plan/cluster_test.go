@@ -108,7 +108,10 @@ func (c *cluster) step(node string) bool {
 func (c *cluster) perform(m *machine, a *Action) {
 	switch a.Verb {
 	case EnableHA, DisableHA:
-		c.ha.Maintenance = a.Verb == EnableHA
+		c.ha.Maintenance, c.ha.EvacuatesVMs = a.Verb == EnableHA, false
+		return
+	case EvacuateVMs:
+		c.ha.EvacuatesVMs = true
 		return
 	case StartPaused:
 		g := c.guests[slices.IndexFunc(c.guests, func(g *Guest) bool { return g.VMID == a.Guest.VMID })]

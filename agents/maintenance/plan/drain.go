@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"etcpve/agents/guest/guestkit"
+	"etcpve/agents/guest/placement"
 	"etcpve/cfs/format/maintenance"
 	"etcpve/cfs/layout"
 )
@@ -30,14 +31,16 @@ type Move struct {
 	Guest   Guest
 	Outcome Outcome
 	Target  string // HA may choose another
-	Reason  string // why it stays or blocks
+	Reason  string // why it stays or blocks, or a warning about its target
 }
 
 // Moves returns what a drain of the node does with each of its guests. One that is down for its restart
 // comes first, and then the largest that run.
-func Moves(d Desired, o Observed) (moves []Move) {
-	p, places := newPlanner(d, o), newPlacer(d, o)
-	guests := slices.DeleteFunc(slices.Clone(o.Guests), func(g Guest) bool { return g.Node != d.Node })
+func Moves(d Desired, o Observed) []Move { return newPlanner(d, o).moves() }
+
+func (p *planner) moves() (moves []Move) {
+	places := newPlacer(p.Desired, p.Observed)
+	guests := slices.DeleteFunc(slices.Clone(p.Guests), func(g Guest) bool { return g.Node != p.Node })
 	urgency := func(g Guest) int {
 		switch {
 		case g.State != Stopped:
@@ -74,6 +77,8 @@ func (p *planner) isDownForRestart(g Guest) bool {
 func (p *planner) moveOf(g Guest, places *placer) Move {
 	home := p.homeOf(g)
 	switch {
+	case g.Kind == layout.LXC && p.movesOnlyVMs() && !p.isDownForRestart(g):
+		return Move{Outcome: Stays, Reason: "the update does not reboot the node"}
 	case g.State == Unknown:
 		return Move{Outcome: Blocks, Reason: "its state is unknown"}
 	case g.State == Stopping:
@@ -104,6 +109,10 @@ func (p *planner) moveOf(g Guest, places *placer) Move {
 	}
 	if move.Reason != "" {
 		move.Outcome = Blocks
+		return move
+	}
+	if warnings := placement.Check(g.needsForMove(), move.Target, p.Nodes[move.Target].Node, placement.Migration).Warnings; warnings != nil {
+		move.Reason = move.Target + " " + warnings[0]
 	}
 	return move
 }
@@ -135,6 +144,8 @@ func (p *planner) isDrainedOnlyForUpdate() bool {
 	return p.record.Update != nil && !slices.Contains(p.Drained, p.Node)
 }
 
+func (p *planner) movesOnlyVMs() bool { return p.isDrainedOnlyForUpdate() && p.record.Update.OnlyVMs }
+
 // homeOf returns the other node whose drain has sent a guest here, or "".
 func (p *planner) homeOf(g Guest) string {
 	for _, node := range slices.Sorted(maps.Keys(p.Records)) {
@@ -158,7 +169,7 @@ func (p *planner) markDrain() Decision {
 	}
 	var summary []string
 	interrupts := false
-	for _, m := range Moves(p.Desired, p.Observed) {
+	for _, m := range p.moves() {
 		if m.Outcome != Stays {
 			summary = append(summary, fmt.Sprint(m.Guest, " (", m.Outcome, ")"))
 		}
@@ -243,7 +254,7 @@ func busyReason(g Guest) string {
 
 // sendAway moves the next guest, but none while any guest blocks the drain.
 func (p *planner) sendAway() Decision {
-	moves := Moves(p.Desired, p.Observed)
+	moves := p.moves()
 	if len(moves) > 0 && moves[0].Outcome == Restarts && moves[0].Guest.State == Stopped {
 		return p.migrate(moves[0].Guest, moves[0].Target) // a move that has begun is finished
 	}
@@ -256,9 +267,8 @@ func (p *planner) sendAway() Decision {
 			return p.act(Note, "note that HA has to move %s", m.Guest)
 		}
 	}
-	if p.HA.InUse && !p.HA.Disarmed && !p.HA.Maintenance {
-		p.record.HAMaintenance = true
-		return p.act(EnableHA, "enable HA's maintenance mode")
+	if next := p.askHA(); !next.IsDone() {
+		return next
 	}
 	if len(p.HA.GivenUp) > 0 {
 		return p.fail("HA could not start %s on another node", strings.Join(p.HA.GivenUp, ", "))
@@ -280,6 +290,20 @@ func (p *planner) sendAway() Decision {
 		}
 	}
 	return waitFor(waiting...)
+}
+
+// askHA has HA move its guests away. If the master has dropped the request for the VMs alone, the maintenance mode follows.
+func (p *planner) askHA() Decision {
+	isInForce := p.HA.Maintenance || p.HA.EvacuatesVMs && p.movesOnlyVMs()
+	if !p.HA.InUse || p.HA.Disarmed || isInForce {
+		return Decision{}
+	}
+	hasAsked := p.record.HAMaintenance
+	p.record.HAMaintenance = true
+	if p.movesOnlyVMs() && !hasAsked {
+		return p.act(EvacuateVMs, "have HA move its VMs away")
+	}
+	return p.act(EnableHA, "enable HA's maintenance mode")
 }
 
 // migrate notes that a running container is down for a while, because its migration succeeds even if it does not start again.

@@ -18,6 +18,7 @@ type Desired struct {
 	maintenance.Config
 	Node    string                        // the one that is planned for
 	Records map[string]maintenance.Record // of all nodes
+	Removed []string                      // former members that have left a drain behind
 }
 
 // Observed is the cluster as the node sees it. The fields after HA are set only in the steps that need them.
@@ -82,6 +83,13 @@ func (g Guest) restartsToMove() bool {
 	return g.OnDrain == maintenance.Restart && g.Kind == layout.QEMU && !g.Managed
 }
 
+// needsForMove returns the guest's needs as its policy moves it.
+func (g Guest) needsForMove() placement.Needs {
+	needs := g.Needs
+	needs.RestartsToMove = needs.RestartsToMove || g.restartsToMove()
+	return needs
+}
+
 // isRestartedByMove reports whether the drain has to see to it that the guest runs again after a migration.
 func (g Guest) isRestartedByMove() bool {
 	return g.restartsToMove() || g.Kind == layout.LXC && !g.Managed && g.OnDrain != maintenance.Shutdown
@@ -94,6 +102,8 @@ type HA struct {
 	IsStopped   bool // pve-ha-lrm, on this node
 	Maintenance bool // is requested for the node, or the request is queued
 	IsMoving    bool // a guest is on its way, or the node is still leaving maintenance mode
+
+	EvacuatesVMs bool // as Maintenance, for the request that only the VMs leave
 
 	Arriving []string // says which guests HA has taken from the node, and does not run yet
 	GivenUp  []string // those of them that are in the state error

@@ -58,8 +58,8 @@ func (p *placer) place(g Guest, isToRun bool) (node, reason string) {
 	return node, reason
 }
 
-// choose prefers a node with a replica, which saves copying the disks, and then one that the rolling
-// update has passed, because a VM cannot always move from a newer QEMU to an older one.
+// choose prefers a node with a replica, which saves copying the disks, then one without warnings, and then one that
+// the rolling update has passed, because a VM cannot always move from a newer QEMU to an older one.
 func (p *placer) choose(g Guest, isToRun bool) (node, reason string) {
 	var fitting, refusals []string
 	for _, name := range slices.Sorted(maps.Keys(p.nodes)) {
@@ -75,6 +75,9 @@ func (p *placer) choose(g Guest, isToRun bool) (node, reason string) {
 	scores := p.usage.Scores(g.String())
 	rank := func(name string) (rank int) {
 		if !slices.Contains(g.Copies, name) {
+			rank += 4
+		}
+		if placement.Check(g.needsForMove(), name, p.nodes[name].Node, placement.Migration).Warnings != nil {
 			rank += 2
 		}
 		if p.Update != nil && !slices.Contains(p.Records[name].Updated, p.Update.Name) {
@@ -100,7 +103,7 @@ func (p *placer) whyClosed(name string) string {
 
 // whyUnfit says why a guest cannot migrate to a node, or "". Only one that is to run needs room.
 func whyUnfit(g Guest, name string, n Node, isToRun bool) string {
-	v := placement.Check(g.Needs, name, n.Node, placement.Migration)
+	v := placement.Check(g.needsForMove(), name, n.Node, placement.Migration)
 	switch {
 	case v.Obstacles != nil || !isToRun:
 		return v.Obstacle()

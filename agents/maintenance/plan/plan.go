@@ -25,6 +25,10 @@ func newPlanner(d Desired, o Observed) *planner {
 func Next(d Desired, o Observed) Decision {
 	p := newPlanner(d, o)
 	switch r := &p.record; {
+	case len(d.Removed) > 0 && o.Quorate:
+		next := p.act(ForgetNode, "end the drain of the removed node %s", d.Removed[0])
+		next.Action.Target = d.Removed[0]
+		return next
 	case r.Task != nil:
 		return p.followTask()
 	case r.Failure != "" && r.FailedRequest != p.Request():

@@ -31,24 +31,8 @@ var (
 	qemuPackage = lazyregexp.New(`^qemu-system-(x86|arm)$`)
 )
 
-// Remaining returns the nodes that the update has yet to finish, in their order. Once its last node has
-// closed it there are none, even if another node joins.
-func (d Desired) Remaining() []string {
-	if d.Update == nil {
-		return nil
-	}
-	all := slices.Sorted(maps.Keys(d.Records))
-	if slices.ContainsFunc(all, func(node string) bool { return slices.Contains(d.Records[node].Closed, d.Update.Name) }) {
-		return nil
-	}
-	if len(d.Update.Nodes) > 0 {
-		all = slices.Clone(d.Update.Nodes)
-	}
-	return slices.DeleteFunc(all, func(node string) bool {
-		r, isMember := d.Records[node]
-		return !isMember || slices.Contains(r.Updated, d.Update.Name)
-	})
-}
+// Remaining returns the nodes that the update has yet to finish, in their order.
+func (d Desired) Remaining() []string { return d.Update.Remaining(d.Records) }
 
 // Turn returns the node that is being updated or comes next, or "". It may still be busy with an update that was aborted.
 func (d Desired) Turn() string {
@@ -130,7 +114,7 @@ func (p *planner) enterUnless(reasons []string, step string) Decision {
 	return p.enter(step)
 }
 
-// updateStep is reached only when no guest remains to be moved, so a node that drains is empty here.
+// updateStep is reached only when no guest remains to be moved, so a node that drains for a reboot is empty here.
 func (p *planner) updateStep() Decision {
 	u := p.record.Update
 	if u == nil {
@@ -169,10 +153,10 @@ func (p *planner) prepareUpgrade() Decision {
 	if reboots {
 		reasons = slices.Clone(p.RebootBlockers)
 	}
+	p.record.Update.Drains, p.record.Update.OnlyVMs = drains, drains && !reboots
 	if drains {
-		reasons = append(reasons, Blockers(Moves(p.Desired, p.Observed))...)
+		reasons = append(reasons, Blockers(p.moves())...)
 	}
-	p.record.Update.Drains = drains
 	return p.enterUnless(reasons, Upgrading) // even without a newer package, because one may be half installed
 }
 
@@ -183,8 +167,8 @@ func (p *planner) reboot() Decision {
 		return p.enter(Recovering)
 	case len(p.RebootBlockers) > 0:
 		return waitFor(p.RebootBlockers...)
-	case !u.Drains: // only the upgrade has shown that it is needed
-		u.Drains = true
+	case !u.Drains || u.OnlyVMs: // only the upgrade has shown that it is needed
+		u.Drains, u.OnlyVMs = true, false
 		return p.enter(Rebooting)
 	}
 	u.BootID, u.Since = p.BootID, p.Now.Unix()

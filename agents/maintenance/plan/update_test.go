@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"etcpve/cfs/format/maintenance"
+	"etcpve/cfs/layout"
 )
 
 const (
@@ -166,4 +167,23 @@ func TestAnUpdateLeavesADrainOfTheOperator(t *testing.T) {
 	c.expect(leaves, "n1"+refresh, "n1"+upgrade, "n1"+reboot)
 	c.file = onlyN1
 	c.expect(returns)
+}
+
+func TestContainersMoveOnlyForAReboot(t *testing.T) {
+	const qemu, evacuate, disable = "qemu-system-x86", "n1: have HA move its VMs away", "n1: disable HA's maintenance mode"
+	withContainer := func(file string, packages ...string) (*cluster, *Guest) {
+		c := newUpdate(t, file, packages...)
+		ct := c.vm(102, "n1", 1)
+		ct.Kind, c.ha.InUse = layout.LXC, true
+		return c, ct
+	}
+	c, ct := withContainer(onlyN1+"\treboot never\n", qemu, kernel)
+	ct.Managed, ct.Lock = true, "backup" // it would block a drain
+	c.expect("n1"+refresh, evacuate, leaves, "n1"+upgrade, disable, returns)
+	c.expectIdle()
+
+	c, _ = withContainer(onlyN1, qemu, "dbus") // only its installation shows that it needs a reboot
+	c.expect("n1"+refresh, evacuate, leaves, "n1"+upgrade, "n1: enable HA's maintenance mode", "n1: migrate CT 102 to n3",
+		"n1"+reboot, disable, returns, "n1: migrate CT 102 to n1")
+	c.expectIdle()
 }

@@ -64,6 +64,25 @@ type Update struct {
 	Paused  bool
 }
 
+// Remaining returns the nodes that the update has yet to finish, in their order, given the records of all
+// members. Once its last node has closed it there are none, even if another node joins. u may be nil.
+func (u *Update) Remaining(records map[string]Record) []string {
+	if u == nil {
+		return nil
+	}
+	all := slices.Sorted(maps.Keys(records))
+	if slices.ContainsFunc(all, func(node string) bool { return slices.Contains(records[node].Closed, u.Name) }) {
+		return nil
+	}
+	if len(u.Nodes) > 0 {
+		all = slices.Clone(u.Nodes)
+	}
+	return slices.DeleteFunc(all, func(node string) bool {
+		r, isMember := records[node]
+		return !isMember || slices.Contains(r.Updated, u.Name)
+	})
+}
+
 // A Policy says how some guests are moved. A guest must fit each selector that is set.
 type Policy struct {
 	VMIDs, Tags []string

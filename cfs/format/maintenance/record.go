@@ -14,7 +14,7 @@ func RecordPath(node string) string { return "nodes/" + node + "/maintenance.jso
 // A Record is what a node has done for maintenance.cfg, and still owes. Times are Unix times.
 type Record struct {
 	Draining      bool     `json:"draining,omitempty"`
-	HAMaintenance bool     `json:"ha-maintenance,omitempty"` // the drain has switched it on, and so ends it
+	HAMaintenance bool     `json:"ha-maintenance,omitempty"` // the drain has asked HA to move guests away, and so ends that
 	Guests        []Moved  `json:"guests,omitempty"`
 	HAGuests      []uint32 `json:"ha-guests,omitempty"` // that HA has to run elsewhere; its own note of their node does not outlast a second move
 	Task          *Task    `json:"task,omitempty"`      // that the node waits for
@@ -60,6 +60,8 @@ type Progress struct {
 	Paused bool   `json:"paused,omitempty"`
 	Drains bool   `json:"drains,omitempty"`
 	BootID string `json:"boot-id,omitempty"` // of the boot that was told to end
+
+	OnlyVMs bool `json:"only-vms,omitempty"` // the drain is for a new QEMU and not for a reboot, so containers stay
 }
 
 // RecordFile describes the file of a node's Record. A node without one has done nothing yet.
