@@ -35,6 +35,7 @@ type scheduler struct {
 	node       string
 	started    time.Time            // of the first round
 	began      map[string]time.Time // the last run of each check
+	definition map[string]string    // of the cluster, at that run
 	background reconcile.Attempts[string, string]
 
 	mu   sync.Mutex // guards last
@@ -42,7 +43,7 @@ type scheduler struct {
 }
 
 func newScheduler(all []checks.Check, node string, log *slog.Logger) *scheduler {
-	s := &scheduler{checks: all, node: node, began: map[string]time.Time{}, last: map[string]result{}}
+	s := &scheduler{checks: all, node: node, began: map[string]time.Time{}, definition: map[string]string{}, last: map[string]result{}}
 	s.background.Log, s.background.Ended = log, func(string, error, error) {}
 	return s
 }
@@ -56,8 +57,8 @@ func (s *scheduler) results(ctx context.Context, snapshot *checks.Snapshot) map[
 	all, failed := map[string]result{}, result{isComplete: true}
 	for _, c := range s.checks {
 		isRunning := s.background.Get(c.Name).Running
-		if !isRunning && s.isDue(c, now) {
-			s.began[c.Name] = now
+		if !isRunning && s.isDue(c, snapshot) {
+			s.began[c.Name], s.definition[c.Name] = now, snapshot.Definition
 			s.start(ctx, c, snapshot)
 		}
 		r := s.lastResult(c.Name)
@@ -73,10 +74,14 @@ func (s *scheduler) results(ctx context.Context, snapshot *checks.Snapshot) map[
 	return all
 }
 
-func (s *scheduler) isDue(c checks.Check, now time.Time) bool {
+func (s *scheduler) isDue(c checks.Check, snapshot *checks.Snapshot) bool {
+	now := snapshot.Now
 	began, hasRun := s.began[c.Name]
 	if !hasRun {
 		return now.Sub(s.started).Abs() >= c.Delay
+	}
+	if c.IsAboutMembers && s.definition[c.Name] != snapshot.Definition {
+		return true
 	}
 	pause := c.Every
 	if s.lastResult(c.Name).err != nil {

@@ -18,6 +18,7 @@ import (
 	"etcpve/agents/kit/reading"
 	"etcpve/agents/kit/sample"
 	"etcpve/agents/storage"
+	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/maintenance"
 	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/view"
@@ -53,7 +54,9 @@ type Check struct {
 	Delay time.Duration // from the start of the agent to the first run
 	// IsSlow says that it may block, and so runs in the background.
 	IsSlow bool
-	Look   func(context.Context, *Snapshot) ([]problem.Finding, error)
+	// IsAboutMembers says that it runs again as soon as the cluster's definition has changed.
+	IsAboutMembers bool
+	Look           func(context.Context, *Snapshot) ([]problem.Finding, error)
 }
 
 // All returns the checks of a node. Each must be run by one goroutine at a time.
@@ -67,7 +70,7 @@ func All(o Options) []Check {
 		{Name: "size of /etc/pve", Look: o.treeUsage},
 		{Name: "guests", Look: (&guestCheck{Options: o}).look},
 		{Name: "HA resources", Look: o.haResources},
-		{Name: "recovery of HA resources", Every: time.Minute, IsSlow: true, Look: o.haProtection},
+		{Name: "recovery of HA resources", Every: time.Minute, IsSlow: true, IsAboutMembers: true, Look: o.haProtection},
 		{Name: "watchdog", Every: time.Minute, Look: o.watchdog},
 		{Name: "Ceph status", Look: o.ceph},
 		{Name: "replication jobs", Every: 30 * time.Second, Look: o.replication},
@@ -80,7 +83,7 @@ func All(o Options) []Check {
 		{Name: "unsafe defaults", Every: 20 * time.Second, IsSlow: true, Look: (&defaultsCheck{Options: o}).look},
 		{Name: "cluster links", Every: 20 * time.Second, IsSlow: true, Look: o.links},
 		{Name: "bonds", Every: 20 * time.Second, IsSlow: true, Look: o.bonds},
-		{Name: "cluster status", Every: time.Minute, Delay: time.Minute, IsSlow: true, Look: o.clusterStatus},
+		{Name: "cluster status", Every: time.Minute, Delay: time.Minute, IsSlow: true, IsAboutMembers: true, Look: o.clusterStatus},
 		{Name: "backups", Every: time.Minute, IsSlow: true, Look: (&backupCheck{Options: o}).look},
 		{Name: "thin pools", Every: time.Minute, IsSlow: true, Look: o.thinPools},
 		{Name: "ZFS pools", Every: time.Minute, IsSlow: true, Look: o.zfsPools},
@@ -101,6 +104,8 @@ type Snapshot struct {
 	Labels   map[uint32]vmlist.Labels
 	Samples  sample.Samples
 	Storages []*storage.Config // those that are enabled on this node
+
+	Definition string // the text of corosync.conf
 
 	ha    ha.ManagerStatus
 	haErr error
@@ -136,6 +141,7 @@ func (r *Reader) Read(o Options, now time.Time) (*Snapshot, error) {
 	if errors.Is(e3, fs.ErrNotExist) {
 		e3 = nil
 	}
+	s.Definition, _ = view.Of(o.Tree).Text(corosync.File) // it only makes checks run sooner
 	s.Samples, e4 = sample.Read(o.Tree)
 	s.isDrained = func(node string) bool { return maintenance.IsDraining(view.Of(o.Tree), node) }
 	s.isLeaving = o.isLeaving
