@@ -1,6 +1,7 @@
 package ha
 
 import (
+	"strings"
 	"testing"
 	"time"
 )
@@ -32,7 +33,18 @@ func TestDescribeService(t *testing.T) {
 func TestAMasterThatWasStoppedIsNotCalledDead(t *testing.T) {
 	now := time.Unix(1800000000, 0).UTC()
 	status := ManagerStatus{Timestamp: now.Add(-time.Hour).Unix()}
-	if got, want := status.DescribeMaster(LRMStatus{IsCRMStopped: true, Timestamp: now.Unix()}, now), "stopped, "+now.Format(time.ANSIC); got != want {
+	if got, want := status.DescribeMaster(LRMStatus{IsCRMStopped: true, Timestamp: now.Unix()}, now, false), "stopped, "+now.Format(time.ANSIC); got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestAnOfflineMasterIsDoubtedSooner(t *testing.T) {
+	now := time.Unix(1800000000, 0).UTC()
+	status := ManagerStatus{Master: "n1", Timestamp: now.Unix() - 40}
+	for isOffline, want := range map[bool]string{false: "active, armed", true: "old timestamp - dead?, standby"} {
+		master, _, _ := strings.Cut(status.DescribeMaster(LRMStatus{}, now, isOffline), ",")
+		if fencing, _ := status.DescribeFencing(LRMStatus{}, now, isOffline); master+", "+fencing != want {
+			t.Errorf("offline is %t: got %s, %s; want %s", isOffline, master, fencing, want)
+		}
 	}
 }

@@ -12,6 +12,12 @@ type Members struct {
 	Online  map[string]bool // every node, true if it answers
 }
 
+// IsOffline reports whether a node is a member that does not answer.
+func (m Members) IsOffline(node string) bool {
+	isOnline, isMember := m.Online[node]
+	return isMember && !isOnline
+}
+
 // Members reads .members. A node without a cluster is its own.
 func (t Tree) Members() (Members, error) {
 	m, err := cmp.Or(t.View, view.Of(t.Root)).Members()

@@ -29,7 +29,7 @@ func TestServicesUnderHighAvailability(t *testing.T) {
 		{"PUT /cluster/ha/resources/vm:100 max_restart=5", `null}`, denied},
 		{"PUT /cluster/ha/resources/vm:100 comment=a%0Ab", `null,"message":"Parameter verification failed.\n","errors":{"comment":`, ""},
 		{"GET /cluster/ha/resources?type=lxc", `null,"message":"Parameter verification failed`, ""},
-		{"GET /cluster/ha/status/current", `[{"id":"quorum","node":"n1","quorate":1,"status":"OK","type":"quorum"},` +
+		{"GET /cluster/ha/status/current", `[{"id":"quorum","node":"n1","quorate":1,"status":"OK","type":"quorum"},{"armed-state":"standby","id":"fencing","node":"n1","status":"standby (CRM watchdog standby)","type":"fencing"},` +
 			`{"auto-rebalance":1,"failback":1,"id":"service:ct:101","max_relocate":3,"max_restart":1,"node":"n2","request_state":"stopped","sid":"ct:101","state":"queued","status":"ct:101 (n2, queued)","type":"service"},` +
 			`{"auto-rebalance":1,"failback":1,"id":"service:vm:100","max_relocate":1,"max_restart":5,`, denied},
 		{"POST /cluster/ha/rules type=node-affinity&rule=rr&resources=vm:100&nodes=n1", `null}`, denied},
@@ -54,7 +54,7 @@ func TestMaintenanceModeIsRequestedOfTheMaster(t *testing.T) {
 	s := tree.Serve(Table(tree.Mount, "n1"))
 	s.Want([][3]string{
 		{"PUT /nodes/n2/maintenance maintenance-mode=enable", `null}`, `null,"message":"Permission check failed (/, Sys.Modify)`},
-		{"GET /cluster/ha/status/current", `[{"id":"quorum","node":"n1","quorate":1,"status":"OK","type":"quorum"},` +
+		{"GET /cluster/ha/status/current", `[{"id":"quorum","node":"n1","quorate":1,"status":"OK","type":"quorum"},{"armed-state":"standby","id":"fencing","node":"n1","status":"standby (CRM watchdog standby)","type":"fencing"},` +
 			`{"id":"lrm:n1","maintenance-request-queued":0,"maintenance-requested":1,"node":"n1","status":"n1 (unable to read lrm status)","type":"lrm"},` +
 			`{"id":"lrm:n2","maintenance-request-queued":1,"maintenance-requested":0,`, ""},
 		{"PUT /nodes/n1/maintenance maintenance-mode=disable", `null}`, ""},

@@ -1,6 +1,7 @@
 package methods
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -56,11 +57,6 @@ func (d domain) sections(name, parameter string) func(context.Context, *method.C
 	}
 }
 
-// standing says what somebody does and since when.
-func standing(name, word string, timestamp int64) string {
-	return fmt.Sprintf("%s (%s)", name, ha.DescribeAge(word, timestamp, host.Now()))
-}
-
 // current tells how quorum, master, LRMs and services are.
 func (d domain) current(_ context.Context, c *method.Call) (any, error) {
 	members, err := d.Members()
@@ -76,27 +72,23 @@ func (d domain) current(_ context.Context, c *method.Call) (any, error) {
 		quorum = fmt.Sprintf("No quorum on node '%s'!", d.node)
 	}
 	all := []method.Record{{"id": "quorum", "type": "quorum", "node": d.node, "status": quorum, "quorate": method.Flag(members.Quorate)}}
-	if status.Master != "" {
-		lrm, _ := d.LRM(status.Master) // its own record reports a failure
-		all = append(all, method.Record{"id": "master", "type": "master", "node": status.Master, "timestamp": status.Timestamp,
-			"status": fmt.Sprintf("%s (%s)", status.Master, status.DescribeMaster(lrm, host.Now()))})
-	}
-	if d := status.Disarm; d != nil {
-		all = append(all, method.Record{"id": "fencing", "type": "fencing", "node": status.Master, "armed-state": d.State, "resource_mode": d.Mode,
-			"status": fmt.Sprintf("%s (%s)", d.State, d.Mode)})
-	}
+	all = append(all, d.masterRecords(status, members.IsOffline(status.Master))...)
 	queued, err := d.Queued()
 	if err != nil {
 		return nil, err
 	}
 	lrms := map[string]ha.LRMStatus{}
 	for _, node := range slices.Sorted(maps.Keys(status.Nodes)) {
+		if status.Nodes[node] == ha.Gone {
+			continue
+		}
 		r := method.Record{"id": "lrm:" + node, "type": "lrm", "node": node, "status": node + " (unable to read lrm status)"}
 		r["maintenance-requested"] = method.Flag(bool(status.Requests[node].Maintenance))
 		r["maintenance-request-queued"] = method.Flag(slices.Contains(queued, "enable-node-maintenance "+node) || slices.Contains(queued, "disable-node-maintenance "+node))
 		if lrm, err := d.LRM(node); err == nil && lrm.Timestamp != 0 {
 			lrms[node] = lrm
-			r["timestamp"], r["status"] = lrm.Timestamp, standing(node, status.DescribeLRM(node, lrm), lrm.Timestamp)
+			activity := ha.DescribeAge(status.DescribeLRM(node, lrm), lrm.Timestamp, host.Now(), members.IsOffline(node))
+			r["timestamp"], r["status"] = lrm.Timestamp, fmt.Sprintf("%s (%s)", node, activity)
 		}
 		all = append(all, r)
 	}
@@ -105,6 +97,22 @@ func (d domain) current(_ context.Context, c *method.Call) (any, error) {
 		return nil, err
 	}
 	return append(all, serviceRecords(status, services, lrms)...), nil
+}
+
+// masterRecords describe the master, if there has been one, and fencing.
+func (d domain) masterRecords(status ha.ManagerStatus, isOffline bool) (all []method.Record) {
+	node := cmp.Or(status.Master, d.node)
+	lrm, _ := d.LRM(node) // its own record reports a failure
+	if status.Master != "" {
+		all = append(all, method.Record{"id": "master", "type": "master", "node": node, "timestamp": status.Timestamp,
+			"status": fmt.Sprintf("%s (%s)", node, status.DescribeMaster(lrm, host.Now(), isOffline))})
+	}
+	fencing := method.Record{"id": "fencing", "type": "fencing", "node": node}
+	fencing["armed-state"], fencing["status"] = status.DescribeFencing(lrm, host.Now(), isOffline)
+	if status.Disarm != nil {
+		fencing["resource_mode"] = status.Disarm.Mode
+	}
+	return append(all, fencing)
 }
 
 func serviceRecords(status ha.ManagerStatus, configured map[string]ha.Resource, lrms map[string]ha.LRMStatus) (all []method.Record) {

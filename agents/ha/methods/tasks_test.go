@@ -1,9 +1,14 @@
 package methods
 
 import (
+	"errors"
+	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"etcpve/agents/ha"
 	"etcpve/agents/ha/files"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/layout/pvefs"
@@ -57,5 +62,40 @@ func TestWhatAStoppedLRMCannotDoIsRefused(t *testing.T) {
 		if queued, _ := tr.Queued(); err == nil || !strings.Contains(err.Error(), "pve-ha-lrm is stopped") || len(queued) > 0 {
 			t.Errorf("%s: got the error %v and the commands %q, want a refusal", kind, err, queued)
 		}
+	}
+}
+
+func TestTheTaskOfAMigrationEndsWithIt(t *testing.T) {
+	for node, want := range map[string]string{"n2": "<nil>", "n1": "service 'vm:100' is in the state started on node 'n1'"} {
+		tr := files.Tree{Root: pvefs.At(t.TempDir())}
+		if err := errors.Join(tr.Write("nodes/n1/qemu-server/100.conf", ""), tr.Write("nodes/n2/config", ""), tr.Write(files.Resources, "vm: 100\n")); err != nil {
+			t.Fatal(err)
+		}
+		guestlist.Write(t, tr.Root)
+		synctest.Test(t, func(t *testing.T) {
+			decide := func(s ha.Service) {
+				if err := tr.WriteJSON(files.Status, ha.ManagerStatus{Timestamp: time.Now().Unix(), Services: map[string]*ha.Service{"vm:100": &s}}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			decide(ha.Service{State: ha.Started, Node: "n1", Running: true})
+			ended := make(chan error, 1)
+			go func() {
+				ended <- Tasks(tr.Root)[Migrate](t.Context(), task.Request{ID: "100", Params: map[string]string{"target": "n2"}}, &task.Log{})
+			}()
+			for _, s := range []ha.Service{{State: ha.Migrate, Node: "n1", Target: "n2"}, {State: ha.Started, Node: node}, {State: ha.Started, Node: node, Running: true}} {
+				time.Sleep(time.Second)
+				if synctest.Wait(); len(ended) > 0 {
+					t.Fatalf("the task has ended with %v before the state %+v", <-ended, s)
+				}
+				decide(s)
+				if err := tr.Write(files.Commands, ""); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if got := fmt.Sprint(<-ended); !strings.HasPrefix(got, want) {
+				t.Errorf("got %s, want %s", got, want)
+			}
+		})
 	}
 }

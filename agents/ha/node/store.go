@@ -351,9 +351,9 @@ func (s *lrmStore) Publish(status ha.LRMStatus) error {
 	return nil
 }
 
-// published reports whether the status is there: a node that joins a cluster
-// finds another tree.
+// published reports whether the last status is there: a node that joins a cluster finds another
+// tree, which may have the status of the machine that it replaces.
 func (s *lrmStore) published() bool {
-	_, err := s.files.Root.Stat(files.LRMStatus(s.node))
-	return err == nil
+	stored, err := s.files.LRM(s.node)
+	return err == nil && stored.Timestamp >= s.last.Timestamp
 }

@@ -58,7 +58,7 @@ func TestAStoppedCRMStillLetsTheLRMStop(t *testing.T) {
 		status, _ := tree.Status() // an empty one is described as such
 		lrm, _ := tree.LRM("n1")
 		_, state := status.DescribeService("vm:100", ha.DefaultResource, nil)
-		master, _, _ := strings.Cut(status.DescribeMaster(lrm, time.Now()), ",")
+		master, _, _ := strings.Cut(status.DescribeMaster(lrm, time.Now(), false), ",")
 		return master + ", " + status.DescribeLRM("n1", lrm) + ", " + state
 	}
 	await.Equal(t, "master, LRM and service", describe, "active, active, started")

@@ -125,7 +125,7 @@ func TestStatusTellsWhoDoesWhat(t *testing.T) {
 		}
 	}
 	at, long := time.Unix(now, 0).Format(time.ANSIC), time.Unix(1, 0).Format(time.ANSIC)
-	want := "quorum OK\nmaster n2 (active, " + at + ")\nlrm n1 (active, " + at + ")\nlrm n2 (idle, " + at + ")\n" +
+	want := "quorum OK\nmaster n2 (active, " + at + ")\nfencing armed (CRM watchdog active)\nlrm n1 (active, " + at + ")\nlrm n2 (idle, " + at + ")\n" +
 		"lrm n3 (old timestamp - dead?, " + long + ")\n" +
 		"service ct:102 (n3, ignored)\nservice vm:100 (n1, started)\nservice vm:101 (n2, queued)\n"
 	if got := call(t, tr, "status"); got != want {

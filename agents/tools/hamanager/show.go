@@ -55,15 +55,16 @@ func (t tool) status(_ context.Context, c *cli.Call) error {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "quorum %s\n", s.quorum)
-	if s.manager.Master != "" {
-		fmt.Fprintf(&b, "master %s (%s)\n", s.manager.Master, s.manager.DescribeMaster(s.lrms[s.manager.Master], time.Now()))
+	members, _ := t.Members() // the line about the quorum has the error
+	master, now := s.manager.Master, time.Now()
+	if master != "" {
+		fmt.Fprintf(&b, "master %s (%s)\n", master, s.manager.DescribeMaster(s.lrms[master], now, members.IsOffline(master)))
 	}
-	if d := s.manager.Disarm; d != nil {
-		fmt.Fprintf(&b, "fencing %s (%s)\n", d.State, d.Mode)
-	}
+	_, fencing := s.manager.DescribeFencing(s.lrms[master], now, members.IsOffline(master))
+	fmt.Fprintf(&b, "fencing %s\n", fencing)
 	for _, node := range s.nodes {
 		if lrm, found := s.lrms[node]; found {
-			fmt.Fprintf(&b, "lrm %s (%s)\n", node, ha.DescribeAge(s.manager.DescribeLRM(node, lrm), lrm.Timestamp, time.Now()))
+			fmt.Fprintf(&b, "lrm %s (%s)\n", node, ha.DescribeAge(s.manager.DescribeLRM(node, lrm), lrm.Timestamp, now, members.IsOffline(node)))
 		}
 	}
 	for _, sid := range slices.Sorted(maps.Keys(configured)) {

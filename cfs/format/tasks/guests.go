@@ -26,7 +26,7 @@ func guestTypes() []Type {
 		Type{Name: "hastart", Text: "Ask HA to start a guest that it manages.", UndoneBy: "hastop"},
 		Type{Name: "hastop", Text: "Ask HA to stop a guest that it manages.", UndoneBy: "hastart",
 			Extra: schema.Keys{"timeout": schema.Integer().Min(0).Else(0).Help("Seconds to wait for a clean shutdown.")}},
-		Type{Name: "hamigrate", Text: "Ask HA to migrate a guest that it manages.", UndoneBy: "hamigrate qmtunnel vztunnel", Extra: schema.Keys{"target": targetNode()}},
+		Type{Name: "hamigrate", Text: "Ask HA to migrate a guest that it manages, and wait until it has.", UndoneBy: "hamigrate qmtunnel vztunnel", Extra: schema.Keys{"target": targetNode()}},
 	)
 }
 

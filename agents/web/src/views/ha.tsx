@@ -201,7 +201,7 @@ export function HA() {
 	const { data, failure } = useLoad<Typed[]>("/cluster/ha/status/current", {}, 5);
 	useStore((s) => s.resources);
 	const ofType = (type: string) => data?.filter((part) => part.type === type) ?? [];
-	const [disarmed] = ofType("fencing").filter((f) => f["armed-state"] !== "armed");
+	const [disarmed] = ofType("fencing").filter((f) => f["armed-state"]?.startsWith("disarm"));
 	const [master] = ofType("master");
 	const isSilent = (part?: Typed) => !part?.status?.includes("(active");
 	const service = (r: Row) => ofType("service").find((s) => s.sid === r.sid);
