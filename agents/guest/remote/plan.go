@@ -70,7 +70,7 @@ func (s *sending) plan(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if err := s.volumes(); err != nil {
+	if err := s.volumes(ctx); err != nil {
 		return err
 	}
 	return s.nets()
@@ -113,11 +113,15 @@ func (s *sending) inEffect(ctx context.Context) (err error) {
 }
 
 // volumes finds what has to be copied: all of it, as no storage is the same there.
-func (s *sending) volumes() error {
+func (s *sending) volumes(ctx context.Context) error {
 	to, err := move.Mapping("target-storage", s.Text("target-storage"))
 	if err == nil && s.Text("target-storage") == move.Same {
 		err = errors.New("remote migration requires explicit storage mapping")
 	}
+	if err != nil {
+		return err
+	}
+	inUse, err := s.Guest.Devices(ctx, s.VMID)
 	if err != nil {
 		return err
 	}
@@ -145,7 +149,8 @@ func (s *sending) volumes() error {
 			return fmt.Errorf("can't migrate '%s' (referenced in %s): %w", v.Volume, v.Key, err)
 		}
 		// The state of a TPM travels with the memory; its volume is copied as it is.
-		open := s.p.online && !v.IsCDROM() && v.Bus != "tpmstate" && v.Bus != "unused"
+		isIdle := v.Bus == "unused" || v.Bus == "efidisk" && inUse[v.Key] == ""
+		open := s.p.online && !v.IsCDROM() && v.Bus != "tpmstate" && !isIdle
 		s.p.cargo = append(s.p.cargo, cargo{volume: v.Volume, key: v.Key, storage: to(id), open: open})
 		s.p.storages = add(s.p.storages, to(id))
 	}

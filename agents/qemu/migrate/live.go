@@ -42,7 +42,7 @@ type live struct {
 // Opens reports whether QEMU has a volume as a drive.
 func (l live) Opens(key, volume string) (bool, error) {
 	o, err := l.effect.Options(key, "file")
-	return o["file"] == volume, err
+	return o["file"] == volume && !l.effect.IsIdle(key), err
 }
 
 // Check refuses to move a running VM whose disks cannot follow it.
@@ -54,7 +54,7 @@ func (l live) Check(p *move.Plan, localDisks bool) error {
 	for _, v := range l.effect.Volumes() {
 		closed := func(c move.Cargo) bool { return c.Volume == v.Volume && !c.Open }
 		switch {
-		case v.Volume == "none" || v.Bus == "tpmstate":
+		case v.Volume == "none" || v.Bus == "tpmstate" || l.effect.IsIdle(v.Key):
 		case strings.HasSuffix(v.Volume, ".vmdk") || v.Options["format"] == "vmdk":
 			return fmt.Errorf("can't live migrate '%s' (%s): QEMU cannot migrate vmdk images; move the disk with --format qcow2 or raw first", v.Volume, v.Key)
 		case !named[v.Volume]:

@@ -23,8 +23,7 @@ func (l live) checkSharedFiles(p *move.Plan) error {
 	}
 	for _, v := range l.effect.Volumes() {
 		isCopied := slices.ContainsFunc(p.Cargo, func(c move.Cargo) bool { return c.Volume == v.Volume })
-		isIdle := v.Bus == "unused" || v.Bus == "efidisk" && l.effect["bios"] != "ovmf"
-		if isCopied || isIdle || v.IsCDROM() || v.Bus == "tpmstate" {
+		if isCopied || l.effect.IsIdle(v.Key) || v.IsCDROM() || v.Bus == "tpmstate" {
 			continue
 		}
 		b, err := l.catalog.Blockdev(v.Volume, "")

@@ -86,8 +86,7 @@ func (p Node) Devices(ctx context.Context, vmid uint32) (map[string]string, erro
 	}
 	devices := map[string]string{}
 	for _, v := range r.Config.Volumes() {
-		isIdle := v.Bus == "efidisk" && r.Config["bios"] != "ovmf"
-		if !isIdle && v.Bus != "tpmstate" { // which the TPM has
+		if !r.Config.IsIdle(v.Key) && v.Bus != "tpmstate" { // which the TPM has
 			devices[v.Key] = v.Volume
 		}
 	}

@@ -25,7 +25,8 @@ type Talk = func(ctx context.Context, command string, args map[string]any, resul
 func Drives(c cmdline.Config) map[string]string {
 	keys := map[string]string{}
 	for _, v := range c.Volumes() {
-		if _, _, onStorage := v.Storage(); onStorage && !v.IsCDROM() && v.Bus != "tpmstate" && !schema.IsTrue(v.Options["snapshot"], false) {
+		isWritten := !v.IsCDROM() && v.Bus != "tpmstate" && !c.IsIdle(v.Key) && !schema.IsTrue(v.Options["snapshot"], false)
+		if _, _, onStorage := v.Storage(); onStorage && isWritten {
 			keys[v.Volume] = v.Key
 		}
 	}

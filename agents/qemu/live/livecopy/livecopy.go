@@ -37,9 +37,11 @@ func Export(key string) string { return "drive-" + key }
 
 // A progress is how far QEMU is with the state.
 type progress struct {
-	Status string
-	Error  string `json:"error-desc"`
-	RAM    struct {
+	Status    string
+	Error     string `json:"error-desc"`
+	Downtime  int64  // milliseconds, once it has completed
+	TotalTime int64  `json:"total-time"` // milliseconds
+	RAM       struct {
 		Transferred int64
 		Remaining   int64
 		Total       int64

@@ -18,6 +18,7 @@ import (
 	"etcpve/agents/qemu/node"
 	"etcpve/agents/qemu/verbs/blockjob"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/render"
 )
 
 // out is where this agent listens, for the old QEMU to reach the new one.
@@ -237,7 +238,24 @@ func (e End) Send(ctx context.Context, c *guest.Config, accel string, limit int6
 	if err := e.talk(ctx, "migrate-continue", map[string]any{"state": "pre-switchover"}, nil); err != nil {
 		return err
 	}
-	return e.awaitState(ctx, "completed", still)
+	if err := e.awaitState(ctx, "completed", still); err != nil {
+		return err
+	}
+	e.logDowntime(ctx, accel)
+	return nil
+}
+
+// logDowntime writes the line of Proxmox VE, which scripts look for.
+func (e End) logDowntime(ctx context.Context, accel string) {
+	var p progress
+	if e.talk(ctx, "query-migrate", nil, &p) != nil {
+		return // the migration has succeeded nevertheless
+	}
+	if accel == emulated {
+		p.Downtime = p.TotalTime
+	}
+	speed := float64(p.RAM.Total) * 1000 / float64(max(p.TotalTime, 1))
+	e.Log.Printf("average migration speed: %s/s - downtime %d ms", render.Bytes(speed, 1), p.Downtime)
 }
 
 // settings make QEMU stop before the last part, and slow a guest down that changes

@@ -35,6 +35,16 @@ func (c Config) Volumes() (all []guest.Volume) {
 	return all
 }
 
+// IsIdle reports whether a key is that of an EFI disk which the VM's firmware does not use: a BIOS has no
+// variables, and the firmware of SEV-SNP and TDX stores none. QEMU does not open such a disk.
+func (c Config) IsIdle(key string) bool {
+	if key != "efidisk0" {
+		return false
+	}
+	sev, _ := c.Options("amd-sev", "type") // the command line reports invalid settings
+	return c["bios"] != "ovmf" || sev["type"] == "snp" || c["intel-tdx"] != ""
+}
+
 // DriveBus returns the kind and number of a drive key.
 func DriveBus(key string) (bus string, n int, ok bool) {
 	for _, b := range driveBuses {
