@@ -1,7 +1,10 @@
 package view
 
 import (
+	"fmt"
+	"maps"
 	"strconv"
+	"strings"
 	"time"
 
 	"etcpve/agents/kit/sample"
@@ -34,6 +37,21 @@ func (n Node) Samples() map[uint32]Figures {
 			}
 		}
 		all[vmid] = f
+	}
+	return all
+}
+
+// WithPressureAsText returns the figures as Proxmox VE sends those of a container. Clients decode them so.
+func (f Figures) WithPressureAsText() Figures {
+	all := maps.Clone(f)
+	for name, value := range f {
+		if !strings.HasPrefix(name, "pressure") {
+			continue
+		}
+		if whole, isWhole := value.(int64); isWhole {
+			value = float64(whole)
+		}
+		all[name] = fmt.Sprintf("%.2f", value)
 	}
 	return all
 }

@@ -112,7 +112,7 @@ func (d driver) Figures(ctx context.Context, node string, g view.Guest, sample v
 	if !runs {
 		return f
 	}
-	maps.Copy(f, sample)
+	maps.Copy(f, sample.WithPressureAsText())
 	f["status"] = "running"
 	if status == "paused" {
 		f["status"] = status
