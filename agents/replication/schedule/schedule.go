@@ -112,7 +112,6 @@ func (s Scheduler) IsScheduled(j Job) bool {
 // Next returns when a job is to run, 0 for not in the foreseeable future. One that has failed waits
 // longer each time, up to half an hour, and for its target to be online.
 func (s Scheduler) Next(j Job, state State) int64 {
-	const each, most = 5 * 60, 30 * 60 // seconds
 	switch n := int64(state.Failures); {
 	case !s.IsScheduled(j):
 		return 0
@@ -127,18 +126,34 @@ func (s Scheduler) Next(j Job, state State) int64 {
 	case n > 0 && state.QuickRetries > 0:
 		return state.LastTry + quickRetryDelay
 	case j.IsMirrored() && n > 0:
-		return state.LastTry + int64(wait.AfterFailures(int(n), 5*time.Second, each*time.Second).Seconds())
+		return state.LastTry + int64(wait.AfterFailures(int(n), 5*time.Second, retryStep*time.Second).Seconds())
 	case j.IsMirrored() && !j.InSync, j.Outdated != "" && n == 0:
 		return 1
-	case n > 3:
-		return state.LastTry + most
 	case n > 0:
-		return state.LastTry + n*each
+		return s.retryTime(j, state)
 	case j.LacksCopy && state.LastSync > 0: // it was lost, unless the record of the last run is still on its way
 		soon := state.LastTry + int64(state.Duration) + 60
 		return min(soon, cmp.Or(s.eventAfter(j, state.LastTry), soon))
 	}
 	return s.eventAfter(j, state.LastTry)
+}
+
+// The pause after a failed run grows by retryStep, and is maxRetryPause from the fourth failure on. Both are in seconds.
+const retryStep, maxRetryPause = 5 * 60, 30 * 60
+
+// retryTime returns when a job runs after a failure. One that runs at least once in a retryStep keeps
+// its schedule at first, and leaves out more runs the longer the fault lasts.
+func (s Scheduler) retryTime(j Job, state State) int64 {
+	latest := state.LastTry + maxRetryPause
+	if state.Failures <= 3 {
+		latest = state.LastTry + int64(state.Failures)*retryStep
+	}
+	next := s.eventAfter(j, state.LastTry)
+	if second := s.eventAfter(j, next); next == 0 || second == 0 || second-next > retryStep {
+		return latest
+	}
+	pause := wait.AfterFailures(state.Failures, 30*time.Second, maxRetryPause*time.Second)
+	return min(latest, max(next, state.LastTry+int64(pause.Seconds())))
 }
 
 // eventAfter returns the first time of a job's schedule after another; 0 if there is none.

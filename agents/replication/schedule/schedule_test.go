@@ -55,8 +55,20 @@ func TestAJobDoesNotWaitForItsSchedule(t *testing.T) {
 	}
 }
 
+func TestAShortOutageDoesNotDelayAFrequentJob(t *testing.T) {
+	s := Scheduler{Node: "n1", Zone: time.UTC, Online: func(string) bool { return true }}
+	for schedule, want := range map[string][]int64{"*/1": {60, 60, 120, 240, 480, 960, 1800}, "daily": {300, 600, 900, 1800}} {
+		for i, pause := range want {
+			j := Job{Job: replica.Job{ID: "100-0", Target: "n2", Schedule: schedule}}
+			if got := s.Next(j, State{LastTry: 3600, Failures: i + 1}) - 3600; got != pause {
+				t.Errorf("%s after %d failures: due in %d s, want %d s", schedule, i+1, got, pause)
+			}
+		}
+	}
+}
+
 func TestAJobRunsWhenItsCopyIsBack(t *testing.T) {
-	s := Scheduler{Node: "n1", Online: func(string) bool { return true }, States: Files{Store: replica.Store(t.TempDir()), Logs: t.TempDir()}}
+	s := Scheduler{Node: "n1", Zone: time.UTC, Online: func(string) bool { return true }, States: Files{Store: replica.Store(t.TempDir()), Logs: t.TempDir()}}
 	s.Sync = func(context.Context, Job, int64, Say) (Outcome, error) { return Outcome{}, errors.New("no storage") }
 	j := Job{Job: replica.Job{ID: "100-0", Target: "n2"}, Outdated: "its volume is missing"}
 	expectNext := func(when string, want int64) {
@@ -93,7 +105,7 @@ func TestARunOfTheLastBootDoesNotCountAsRunning(t *testing.T) {
 
 func TestAJobRunsSoonAfterItsTargetIsBack(t *testing.T) {
 	isOnline, notified := false, 0
-	s := Scheduler{Node: "n1", Online: func(string) bool { return isOnline }, IsAway: func(string) bool { return !isOnline },
+	s := Scheduler{Node: "n1", Zone: time.UTC, Online: func(string) bool { return isOnline }, IsAway: func(string) bool { return !isOnline },
 		Notify: func(context.Context, Job, State) { notified++ }, States: Files{Store: replica.Store(t.TempDir()), Logs: t.TempDir()}}
 	s.Sync = func(context.Context, Job, int64, Say) (Outcome, error) { return Outcome{}, errors.New("no answer") }
 	j := Job{Job: replica.Job{ID: "100-0", Target: "n2"}}
