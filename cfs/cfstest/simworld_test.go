@@ -18,6 +18,7 @@ import (
 
 	"etcpve/cfs/command"
 	"etcpve/cfs/consensus"
+	"etcpve/cfs/consensus/voters"
 	"etcpve/cfs/tree"
 )
 
@@ -123,6 +124,8 @@ type incarnation struct {
 	closer func()
 	burst  [][]byte      // messages that are going to arrive together
 	busy   chan struct{} // closed when they all wait
+
+	reconciler *voters.Reconciler // nil unless the world is a site
 
 	voters, learners []uint64 // as it has shown them
 	compared         uint64   // index at which its members were compared with those of others

@@ -24,6 +24,7 @@ import (
 	"etcpve/cfs/cluster/home"
 	"etcpve/cfs/command"
 	"etcpve/cfs/consensus"
+	"etcpve/cfs/consensus/voters"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/join"
 	"etcpve/cfs/layout"
@@ -42,7 +43,7 @@ const Port = 5405
 type Order interface {
 	Inbox
 	Propose(ctx context.Context, c *command.Command) (tree.Result, error)
-	SetMember(ctx context.Context, seen consensus.Status, id uint64, role consensus.Role) error
+	voters.Group
 	Record
 }
 
@@ -83,26 +84,28 @@ type Config struct {
 
 // Cluster is a node's part in its cluster; a lone node has one that rests.
 type Cluster struct {
-	config   Config
-	began    int64 // when it was made
-	log      *slog.Logger
-	order    Order
-	ctx      context.Context // of Run
-	spread   *spread.Spreader
-	seen     *presence
-	relay    *relay
-	pieces   pieces
-	joins    joinQueue
-	joinKey  func() (crypto.Signer, error) // the same for each attempt to join
-	large    chan transfer
-	edited   chan struct{}                                         // the definition in the tree may have changed
-	rekeyed  chan struct{}                                         // layout.GossipKey may have changed
-	routes   atomic.Pointer[map[netip.AddrPort][]membership.Route] // of gossip, by address
-	group    atomic.Pointer[string]                                // to which this run belongs; nil before it has one
-	summoner atomic.Pointer[summoner]                              // nil if no node of another group has asked
-	removed  atomic.Bool                                           // the members have said that this node is none
-	renamed  atomic.Pointer[otherNameError]                        // they have said that it has another name; nil if not
-	fresh    atomic.Bool                                           // the group may still count on a log that is gone: stay silent
+	config     Config
+	began      int64 // when it was made
+	log        *slog.Logger
+	order      Order
+	reconciler *voters.Reconciler
+	ctx        context.Context // of Run
+	spread     *spread.Spreader
+	seen       *presence
+	relay      *relay
+	pieces     pieces
+	joins      joinQueue
+	joinKey    func() (crypto.Signer, error) // the same for each attempt to join
+	large      chan transfer
+	edited     chan struct{}                                         // the definition in the tree may have changed
+	rekeyed    chan struct{}                                         // layout.GossipKey may have changed
+	routes     atomic.Pointer[map[netip.AddrPort][]membership.Route] // of gossip, by address
+	group      atomic.Pointer[string]                                // to which this run belongs; nil before it has one
+	summoner   atomic.Pointer[summoner]                              // nil if no node of another group has asked
+	removed    atomic.Bool                                           // the members have said that this node is none
+	renamed    atomic.Pointer[otherNameError]                        // they have said that it has another name; nil if not
+	fresh      atomic.Bool                                           // the group may still count on a log that is gone: stay silent
+	stopping   atomic.Bool                                           // the node has announced its stop, and takes no vote
 
 	separation separation
 
@@ -204,7 +207,9 @@ func (c *Cluster) speaker() *membership.Gossip {
 
 // Attach tells the cluster through which consensus it proposes. It comes before
 // anything is asked of it.
-func (c *Cluster) Attach(order Order) { c.order = order }
+func (c *Cluster) Attach(order Order) {
+	c.order, c.reconciler = order, voters.NewReconciler(order, electorate{c}, c.log)
+}
 
 // Run takes part until ctx ends: as soon as a definition names this node, it
 // listens and speaks.
@@ -262,7 +267,7 @@ func (c *Cluster) take(ctx context.Context, own corosync.Node) error {
 	working.Go(func() { c.catchUp(ctx, peers) })
 	working.Go(func() { c.tellLearners(ctx, peers) })
 	working.Go(func() { c.learn(ctx) })
-	working.Go(func() { c.reconcile(ctx, peers) })
+	working.Go(func() { c.reconcile(ctx) })
 	working.Go(func() { c.begin(ctx, peers) })
 	working.Go(func() { c.recall(ctx, peers) })
 	working.Go(func() { c.accuse(ctx, peers) })
@@ -326,6 +331,9 @@ func (c *Cluster) follow(ctx context.Context, s *seat, failed <-chan error) erro
 
 // mark notes who answers, forgets what the dead said and asks those that have come.
 func (c *Cluster) mark(gossip *membership.Gossip) {
+	for node, announced := range gossip.Announced() {
+		c.seen.SetProtocol(node, announcedProtocol(announced))
+	}
 	came, gone := c.seen.Update(gossip.Members())
 	for _, node := range gone {
 		c.log.Warn("node is not responding", "node", node)

@@ -13,6 +13,8 @@ import (
 // maxSteps is more than there can be voters.
 const maxSteps = 16
 
+var errNoLeader = errors.New("the cluster has no leader at the moment: try again")
+
 // Expect lowers how many votes are expected while there is quorum, so that the nodes
 // which answer survive the loss of more of them. Fewer than they have are never
 // expected, as with votequorum. Voters that do not answer give up their votes, by the
@@ -28,7 +30,7 @@ func (c *Cluster) Expect(ctx context.Context, expected uint32) error {
 	}
 	peers, leader := c.route(s.Leader)
 	if peers == nil {
-		return errors.New("the cluster has no leader at the moment: try again")
+		return errNoLeader
 	}
 	_, err := peers.Call(ctx, leader, kindExpect, binary.BigEndian.AppendUint32(nil, expected))
 	return err

@@ -35,6 +35,9 @@ func (d *deadEnd) Feed(context.Context, []byte) error              { d.fed++; re
 func (*deadEnd) SetMember(context.Context, consensus.Status, uint64, consensus.Role) error {
 	return nil
 }
+func (*deadEnd) Contacts(context.Context) (consensus.Status, map[uint64]consensus.Contact, error) {
+	return consensus.Status{}, nil, consensus.ErrNotLeader
+}
 func (*deadEnd) SnapshotSent(uint64, bool) {}
 func (*deadEnd) Unreachable(uint64)        {}
 func (*deadEnd) Position(context.Context) (consensus.Position, error) {
@@ -69,7 +72,7 @@ func FuzzMembersMessages(f *testing.F) {
 	c := member(f, &deadEnd{})
 	state := carrier{c}.State()
 	for _, seed := range [][]byte{nil, {0}, state, {anIndex, 5}, {anIndex, 0xff}, {aState}, make([]byte, 8), []byte(`{"version":1}`), append([]byte{0, 0, 0, 9, 0, 0, 0, 0}, "pieces"...)} {
-		for kind := range kindExpect + 2 {
+		for kind := range kindStop + 2 {
 			f.Add(kind, seed)
 		}
 	}

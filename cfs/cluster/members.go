@@ -11,24 +11,20 @@ import (
 	"time"
 
 	"etcpve/cfs/consensus"
-	"etcpve/cfs/consensus/voters"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/peer"
 )
 
-// How often the leader compares the group with the definition, and how much of
-// the log a node may lack and still count as caught up.
+// Intervals and timeouts of the changes of the group.
 const (
 	reconcileEvery  = time.Second
-	nearlyAll       = 256 // entries
 	askTimeout      = 500 * time.Millisecond
 	freshEvery      = 200 * time.Millisecond
 	leaderlessEvery = 2 * time.Second
 )
 
-// reconcile lets the leader make the group what the definition asks for, one
-// step at a time, until ctx ends.
-func (c *Cluster) reconcile(ctx context.Context, peers *peer.Peers) {
+// reconcile lets the leader make the group what the definition asks for, until ctx ends.
+func (c *Cluster) reconcile(ctx context.Context) {
 	tick := time.NewTicker(reconcileEvery)
 	defer tick.Stop()
 	for {
@@ -37,94 +33,15 @@ func (c *Cluster) reconcile(ctx context.Context, peers *peer.Peers) {
 			return
 		case <-tick.C:
 		}
-		if s := c.order.Status(); s.Leader == s.ID && s.Quorate {
-			c.publish(ctx)
-			c.adjust(ctx, peers, s)
+		if s := c.order.Status(); s.Leader != s.ID || !s.Quorate {
+			continue
+		}
+		c.publish(ctx)
+		err := c.reconciler.Adjust(ctx)
+		if err != nil && !errors.Is(err, consensus.ErrNotLeader) && ctx.Err() == nil {
+			c.log.Warn("cannot change the raft membership", "err", err)
 		}
 	}
-}
-
-// mostVoters is how many nodes may vote.
-func mostVoters(d corosync.Definition) int { return cmp.Or(d.MaxVoters, voters.DefaultMax) }
-
-// adjust takes the next step, if there is one. All new nodes become learners in one go, since
-// that changes no majority.
-func (c *Cluster) adjust(ctx context.Context, peers *peer.Peers, s consensus.Status) {
-	step, ok := c.nextStep(ctx, peers, s)
-	for ok && c.takeStep(ctx, s, step) && step.Act == voters.AddLearner {
-		s = c.order.Status()
-		step, ok = c.nextStep(ctx, peers, s)
-		ok = ok && step.Act == voters.AddLearner
-	}
-}
-
-// takeStep changes the group and reports whether it has.
-func (c *Cluster) takeStep(ctx context.Context, s consensus.Status, step voters.Step) bool {
-	role := map[voters.Act]consensus.Role{
-		voters.AddLearner: consensus.Learner, voters.Promote: consensus.Voter,
-		voters.Demote: consensus.Learner, voters.Remove: consensus.Gone,
-	}[step.Act]
-	c.log.Info("changing the raft membership", "step", step.String())
-	ctx, cancel := context.WithTimeout(ctx, pieceTimeout)
-	defer cancel()
-	err := c.order.SetMember(ctx, s, uint64(step.ID), role)
-	if err != nil {
-		c.log.Warn("cannot change the raft membership", "step", step.String(), "err", err)
-	}
-	return err == nil
-}
-
-// nextStep plans a step. Only a learner that would be promoted is asked whether it has caught up.
-func (c *Cluster) nextStep(ctx context.Context, peers *peer.Peers, s consensus.Status) (voters.Step, bool) {
-	nodes := c.candidates(s)
-	for {
-		step, ok := voters.Plan(nodes, mostVoters(c.Definition()))
-		if !ok || step.Act != voters.Promote {
-			return step, ok
-		}
-		if _, name := c.route(uint64(step.ID)); c.caughtUp(ctx, peers, name, s.Commit) {
-			return step, true
-		}
-		nodes[slices.IndexFunc(nodes, func(n voters.Node) bool { return n.ID == step.ID })].CaughtUp = false
-	}
-}
-
-// candidates describes every node of the definition and of the group, as if all had caught up.
-func (c *Cluster) candidates(s consensus.Status) []voters.Node {
-	nodes := map[uint32]*voters.Node{}
-	at := func(id uint64) *voters.Node {
-		if nodes[uint32(id)] == nil {
-			nodes[uint32(id)] = &voters.Node{ID: uint32(id)}
-		}
-		return nodes[uint32(id)]
-	}
-	for _, id := range s.Voters {
-		at(id).Voter = true
-	}
-	for _, id := range s.Learners {
-		at(id).Learner = true
-	}
-	for _, d := range c.Definition().Nodes {
-		n := at(uint64(d.ID))
-		n.Defined, n.Votes = true, d.Votes
-		n.Alive, n.For = c.seen.Since(d.Name)
-		n.Alive, n.CaughtUp = n.Alive || uint64(d.ID) == s.ID, true
-	}
-	list := make([]voters.Node, 0, len(nodes))
-	for _, n := range nodes {
-		list = append(list, *n)
-	}
-	return list
-}
-
-// caughtUp reports whether a node is nearly as far as the group. A node with an empty log never is,
-// however short the group's log: it stays silent until the leader has removed it (see begin), and
-// as a voter it could take the quorum that the leader needs for that.
-func (c *Cluster) caughtUp(ctx context.Context, peers *peer.Peers, node string, commit uint64) bool {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	applied, err := where(ctx, peers, node)
-	return err == nil && applied > 0 && applied+nearlyAll >= commit
 }
 
 // where asks a node which index it has applied last.

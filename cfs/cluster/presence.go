@@ -10,8 +10,9 @@ import (
 type presence struct {
 	now func() time.Time
 
-	mu    sync.Mutex // guards nodes
-	nodes map[string]spell
+	mu        sync.Mutex // guards what follows
+	nodes     map[string]spell
+	protocols map[string]int
 }
 
 // A spell is a time during which a node answered, or did not.
@@ -22,7 +23,7 @@ type spell struct {
 
 // newPresence returns one that has heard of nobody.
 func newPresence(now func() time.Time) *presence {
-	return &presence{now: now, nodes: map[string]spell{}}
+	return &presence{now: now, nodes: map[string]spell{}, protocols: map[string]int{}}
 }
 
 // Update notes who answers now and returns the nodes that have come and those that have
@@ -65,4 +66,18 @@ func (p *presence) IsAlive(node string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.nodes[node].alive
+}
+
+// SetProtocol notes the protocol number that a node announces.
+func (p *presence) SetProtocol(node string, protocol int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.protocols[node] = protocol
+}
+
+// Protocol returns the number that a node has announced last, and 0 for a node never heard of.
+func (p *presence) Protocol(node string) int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.protocols[node]
 }

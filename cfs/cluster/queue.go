@@ -69,8 +69,7 @@ func (c *Cluster) countArriving(ctx context.Context) int {
 		if !isDefined || time.Since(since) > arriveWithin {
 			return true
 		}
-		peers, _ := c.route(uint64(n.ID))
-		return peers != nil && c.seen.IsAlive(node) && c.caughtUp(ctx, peers, node, s.Commit)
+		return c.seen.IsAlive(node) && electorate{c}.IsReady(ctx, n.ID, s.Commit)
 	})
 	return len(c.joins.arriving)
 }

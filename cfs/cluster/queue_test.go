@@ -52,7 +52,7 @@ func TestNodesThatJoinAtOnceAreLetInAsTheOthersArrive(t *testing.T) {
 		m.restartEmpty()
 		all = append(all, m)
 	}
-	a.eventually("five votes", a.votes(5))
+	a.eventually("seven votes", a.votes(7))
 	a.eventually("a save", func() bool { return a.write("after", "all have joined") == nil })
 	for _, m := range all {
 		m.eventually("having the save", m.has("after", "all have joined"))
@@ -60,7 +60,7 @@ func TestNodesThatJoinAtOnceAreLetInAsTheOthersArrive(t *testing.T) {
 
 	learner := all[slices.IndexFunc(all, func(m *machine) bool { return slices.Contains(a.order.Status().Learners, m.order.Status().ID) })]
 	learner.eventually("seeing all nodes", func() bool { return len(learner.cluster.Alive()) == 1+count })
-	learner.eventually("knowing the voters", learner.votes(5))
+	learner.eventually("knowing the voters", learner.votes(7))
 	for _, m := range all {
 		if source := learner.cluster.statusSource(m.name); !slices.Contains(learner.cluster.voterNames(), source) {
 			t.Errorf("a learner asks %s for the status of %s, want a voter", source, m.name)

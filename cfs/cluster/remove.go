@@ -50,14 +50,15 @@ func (c *Cluster) Remove(ctx context.Context, node string) error {
 
 // removeNow takes a node out of the definition, unless that would cost the quorum.
 func (c *Cluster) removeNow(ctx context.Context, node string) error {
-	_, err := c.edit(ctx, func(root *corosync.Section, d corosync.Definition) error {
-		n, ok := d.Node(node)
+	_, err := c.edit(ctx, func(root *corosync.Section, old corosync.Definition) error {
+		n, ok := old.Node(node)
 		if !ok {
 			return fmt.Errorf("node %s is not in the cluster", node)
 		}
+		d := old
 		d.Nodes = slices.DeleteFunc(slices.Clone(d.Nodes), func(other corosync.Node) bool { return other.ID == n.ID })
 		alive, voters := c.Alive(), c.order.Status().Voters
-		if err := quorate(d, alive, c.lost()); err != nil {
+		if err := quorate(old, d, alive, c.lost()); err != nil {
 			return fmt.Errorf("without node %s: %w", node, err)
 		}
 		if slices.Contains(voters, uint64(n.ID)) && !isMajority(d, alive, voters) {

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"etcpve/cfs/consensus/voters"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/join"
@@ -60,7 +59,7 @@ func (r *Review) End() (refused, warnings []text.Error) {
 	warnings = append(warnings, corosync.Ineffective(root)...)
 	alive := r.cluster.Alive()
 	confirmed := r.cluster.withKeysOf(old, d, alive)
-	if err := cmp.Or(follows(confirmed, d, r.cluster.config.Node, alive, r.cluster.lost()), checkNumericAddresses(old, d), checkLoopback(old, d)); err != nil {
+	if err := cmp.Or(follows(confirmed, d, r.cluster.config.Node, alive, r.cluster.lost()), checkNumericAddresses(old, d), checkLoopback(old, d), r.cluster.checkMaxVoters(old, d)); err != nil {
 		return append(refused, placed(root, err)), warnings
 	}
 	absent := r.cluster.absentLinks(old, d, alive)
@@ -155,30 +154,47 @@ func follows(old, d corosync.Definition, node string, alive, lost []string) erro
 			}
 		}
 	}
-	if err := quorate(d, alive, lost); err != nil {
+	if err := quorate(old, d, alive, lost); err != nil {
 		return objection("nodelist", "%v", err)
 	}
 	return nil
 }
 
-// quorate refuses a definition of whose nodes too few answer. Those that are lost do
-// not count, before the definition and after.
-func quorate(d corosync.Definition, alive, lost []string) error {
-	voting, answering := uint32(0), uint32(0)
-	for _, n := range d.Nodes {
-		if slices.Contains(lost, n.Name) {
-			continue
-		}
-		v := d.Counted(n)
-		voting += v
-		if slices.Contains(alive, n.Name) {
-			answering += v
-		}
+// checkMaxVoters refuses a number with which some member could not read the definition.
+func (c *Cluster) checkMaxVoters(old, d corosync.Definition) error {
+	if d.MaxVoters <= olderMostVoters || d.MaxVoters == old.MaxVoters {
+		return nil
 	}
-	if 2*answering <= voting {
-		return fmt.Errorf("only %d of %d votes would be online: no quorum", answering, voting)
+	if older := c.olderNodes(old); older != nil {
+		return objection("quorum: max_voters", "must be 1 to %d until these nodes are upgraded and online: %s", olderMostVoters, strings.Join(older, ", "))
 	}
 	return nil
+}
+
+// quorate refuses a definition of whose nodes too few answer. Votes move, so a cluster may have quorum
+// with a minority of its nodes. Then only a definition that makes this minority smaller is refused.
+func quorate(old, d corosync.Definition, alive, lost []string) error {
+	wereOnline, wereOffline := countVotes(old, alive, lost)
+	online, offline := countVotes(d, alive, lost)
+	isMinority, isWorse := online <= offline, online == 0 || online-offline < wereOnline-wereOffline
+	if isMinority && isWorse {
+		return fmt.Errorf("only %d of %d votes would be online: no quorum", online, online+offline)
+	}
+	return nil
+}
+
+// countVotes leaves out the nodes that are lost.
+func countVotes(d corosync.Definition, alive, lost []string) (online, offline int64) {
+	for _, n := range d.Nodes {
+		switch {
+		case slices.Contains(lost, n.Name):
+		case slices.Contains(alive, n.Name):
+			online += int64(d.Counted(n))
+		default:
+			offline += int64(d.Counted(n))
+		}
+	}
+	return online, offline
 }
 
 // lost returns the nodes that a survivor has gone on without: they are in the
@@ -194,18 +210,4 @@ func (c *Cluster) lost() (names []string) {
 		}
 	}
 	return names
-}
-
-// wanted is how many nodes of a definition should vote.
-func (c *Cluster) wanted(d corosync.Definition) int {
-	if _, ok := d.Decider(); ok {
-		return 1
-	}
-	voting := 0
-	for _, n := range d.Nodes {
-		if n.Votes > 0 {
-			voting++
-		}
-	}
-	return voters.Want(voting, mostVoters(d))
 }

@@ -42,6 +42,21 @@ func TestAnEditThatWouldHurtIsRefused(t *testing.T) {
 	}
 }
 
+// Votes move, so a minority of the nodes may have quorum.
+func TestAMinorityWithQuorumMayRemoveDeadNodes(t *testing.T) {
+	var old corosync.Definition
+	for _, name := range []string{"n1", "n2", "n3", "n4", "n5", "n6"} {
+		old.Nodes = append(old.Nodes, corosync.Node{Name: name, Votes: 1})
+	}
+	withoutLast := corosync.Definition{Nodes: old.Nodes[:5]}
+	if err := quorate(old, withoutLast, []string{"n1", "n2"}, nil); err != nil {
+		t.Errorf("the removal of an offline node: %v", err)
+	}
+	if quorate(old, withoutLast, []string{"n1", "n2", "n6"}, nil) == nil {
+		t.Error("the removal of an online node was accepted, want an error")
+	}
+}
+
 // TestASaveIsReviewed saves definitions on a node that is a cluster of its own: what
 // is wrong names its line.
 func TestASaveIsReviewed(t *testing.T) {

@@ -15,17 +15,6 @@ import (
 // streamsIdle is how long unused streams stay open. No call waits that long.
 const streamsIdle = 15 * time.Second
 
-// voterNames returns the names of the nodes that vote.
-func (c *Cluster) voterNames() (names []string) {
-	voters := c.order.Status().Voters
-	for _, n := range c.Definition().Nodes {
-		if slices.Contains(voters, uint64(n.ID)) {
-			names = append(names, n.Name)
-		}
-	}
-	return names
-}
-
 func (c *Cluster) closeIdleStreams(peers *peer.Peers) {
 	voters := c.voterNames()
 	votes := slices.Contains(voters, c.config.Node)

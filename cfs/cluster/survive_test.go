@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"etcpve/cfs/consensus"
-	"etcpve/cfs/consensus/voters"
 )
 
 // TestARemovedNodeHoldsNoSurvivorUp: gossip may still know a node whose streams are refused.
@@ -45,9 +44,8 @@ func TestANodeWithAnEmptyLogGetsNoVote(t *testing.T) {
 		s := a.order.Status()
 		return a.cluster.seen.IsAlive("n2") && len(s.Voters)+len(s.Learners) == 2
 	})
-	peers, _ := a.cluster.route(2)
-	if step, ok := a.cluster.nextStep(t.Context(), peers, a.order.Status()); ok && step.Act == voters.Promote || !a.votes(1)() {
-		t.Fatalf("next step %q, voters %v; want n2 to stay without a vote", step, a.order.Status().Voters)
+	if (electorate{a.cluster}).IsReady(t.Context(), 2, a.order.Status().Commit) || !a.votes(1)() {
+		t.Fatalf("n2 counts as caught up, or is among the voters %v; want it to stay without a vote", a.order.Status().Voters)
 	}
 	a.deaf.Store(0)
 	a.eventually("two votes", a.votes(2))

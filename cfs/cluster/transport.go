@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"etcpve/cfs/consensus"
 	"etcpve/cfs/peer"
 )
 
@@ -27,6 +28,7 @@ const (
 	kindLeader                   // asks for the name of the leader
 	kindAddress                  // asks whether the machine has an address
 	kindKey                      // asks for the sum of the node's key
+	kindStop                     // says that the sender is about to stop, and waits for votes to move
 )
 
 // Bounds of messages of consensus. A whole tree is one message.
@@ -183,11 +185,16 @@ func (c *Cluster) Answer(ctx context.Context, from string, kind uint8, body []by
 	case kindEntries:
 		return c.entries(ctx, body)
 	case kindWhere:
+		if c.stopping.Load() { // so that the leader does not count on this node
+			return nil, consensus.ErrStopped
+		}
 		return binary.BigEndian.AppendUint64(nil, c.order.Status().Applied), nil
 	case kindDeed:
 		return c.deed(ctx)
 	case kindExpect:
 		return nil, c.expectFor(ctx, body)
+	case kindStop:
+		return nil, c.release(ctx, from, body)
 	case kindSplit:
 		return nil, c.accused(from, body)
 	case kindStatus:

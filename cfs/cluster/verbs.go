@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"etcpve/cfs/control"
+	"etcpve/cfs/format/members"
 	"etcpve/cfs/join"
 	"etcpve/cfs/peer"
 )
@@ -236,6 +237,7 @@ type Report struct {
 	Decider   string   `json:"decider"`   // the node that has a majority of all votes, if there is one
 	Preferred bool     `json:"preferred"` // some node has more votes than count
 	Wanted    int      `json:"wanted"`    // how many voters there should be
+	Voters    []string `json:"voters"`    // of which a majority is the quorum
 	Leader    string   `json:"leader"`
 	Term      uint64   `json:"term"`
 	Applied   uint64   `json:"applied"`
@@ -251,6 +253,16 @@ type Report struct {
 	Clocks    []string `json:"clocks"`             // those that are wrong
 	Nodes     []Member `json:"nodes"`
 	Witness   *Member  `json:"witness,omitempty"`
+}
+
+// Quorum returns which voters are online.
+func (r Report) Quorum() members.Quorum {
+	return members.QuorumOf(r.Voters, func(name string) bool {
+		if r.Witness != nil && name == r.Witness.Name {
+			return r.Witness.Online
+		}
+		return slices.ContainsFunc(r.Nodes, func(m Member) bool { return m.Name == name && m.Online })
+	})
 }
 
 // A Member is one node of a Report.
@@ -269,16 +281,18 @@ type Member struct {
 // Roll says which nodes there are and whether they answer, as .members does. That is read all
 // the time, so the rest of a Report, for which files and addresses are looked at, is left out.
 func (c *Cluster) Roll() Report {
-	d, alive := c.Definition(), c.Alive()
-	r := Report{Cluster: d.Cluster, Version: d.Version, Quorate: c.order.Status().Quorate}
+	d, s, alive := c.Definition(), c.order.Status(), c.Alive()
+	r := Report{Cluster: d.Cluster, Version: d.Version, Quorate: s.Quorate, Full: s.Full, Voters: c.voterNames()}
 	announced := map[string][]byte{}
 	if gossip := c.speaker(); gossip != nil {
 		announced = gossip.Announced()
 	}
 	for _, n := range d.Nodes {
-		if !n.Witness {
-			r.Nodes = append(r.Nodes, Member{Name: n.Name, ID: n.ID, Address: n.Address(), Online: slices.Contains(alive, n.Name),
-				Protocol: announcedProtocol(announced[n.Name])})
+		m := Member{Name: n.Name, ID: n.ID, Address: n.Address(), Online: slices.Contains(alive, n.Name), Protocol: announcedProtocol(announced[n.Name])}
+		if n.Witness {
+			r.Witness = &m
+		} else {
+			r.Nodes = append(r.Nodes, m)
 		}
 	}
 	return r
@@ -288,7 +302,7 @@ func (c *Cluster) Roll() Report {
 func (c *Cluster) Report() Report {
 	d, s, alive, ways := c.Definition(), c.order.Status(), c.Alive(), c.ways()
 	r := Report{Cluster: d.Cluster, Version: d.Version, Node: c.config.Node, Began: c.began, Quorate: s.Quorate, Term: s.Term, Applied: s.Applied,
-		Wanted: c.wanted(d), Trouble: c.troubled(), Estranged: c.estranged(), Expired: c.expired(), Clocks: c.wrongClocks(),
+		Wanted: c.wanted(d), Voters: c.voterNames(), Trouble: c.troubled(), Estranged: c.estranged(), Expired: c.expired(), Clocks: c.wrongClocks(),
 		Split: s.Split > 0, Forgot: s.Forgot, Full: s.Full, Removed: c.isRemoved(), Survivor: c.survivor(), Diverged: c.divergedNodes()}
 	if n, ok := d.Decider(); ok {
 		r.Decider = n.Name

@@ -160,6 +160,7 @@ type Node struct {
 	missed    bool              // a message to the leader was lost
 	silent    uint64            // ticks since the last sign of a majority
 	heard     map[uint64]uint64 // tick of the last message of each node
+	responses responses         // to this node as the leader
 	snapshots map[uint64]uint64 // tick at which a snapshot counts as lost, by receiver
 	learners  learners          // as the leader sees them
 	confirmed confirmation      // the last one that was sent

@@ -170,6 +170,7 @@ func (n *Node) step(m *raftpb.Message) {
 		n.log.Debug("message refused", "node", m.GetFrom(), "err", err)
 	}
 	n.hear(m)
+	n.noteResponse(m)
 	n.pauseIfIdle(m)
 	if m.GetType() == raftpb.MsgProp {
 		n.streak.asked[m.GetFrom()] = n.ticks
@@ -397,6 +398,9 @@ func (n *Node) notice(rd raft.Ready) {
 	}
 	if rd.SoftState.Lead != raft.None {
 		n.silent = 0
+	}
+	if rd.SoftState.RaftState == raft.StateLeader {
+		n.responses = responses{ledSince: n.ticks, last: map[uint64]uint64{}}
 	}
 	n.publishStatus(n.status.Load().Applied)
 	if rd.SoftState.Lead != raft.None {

@@ -225,6 +225,7 @@ func (d *daemon) wait(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		d.log.Info("stopping", "node", d.o.node)
+		d.announceStop(context.WithoutCancel(ctx))
 		return nil
 	case <-unmounted:
 		d.log.Info("unmounted from outside", "path", d.o.mount)

@@ -164,9 +164,15 @@ func (d *daemon) survive(ctx context.Context, id uint32) error {
 // members is what .members shows. Its number rises with each change.
 func (d *daemon) members() virtual.Cluster {
 	r := d.cluster.Roll()
-	c := virtual.Cluster{Name: r.Cluster, Config: int(r.Version), Quorate: r.Quorate}
+	c := virtual.Cluster{Name: r.Cluster, Config: int(r.Version), Quorate: r.Quorate, IsDiskFull: r.Full}
+	show := func(n cluster.Member) virtual.Member {
+		return virtual.Member{Name: n.Name, ID: int(n.ID), Online: n.Online, IP: n.Address, Protocol: n.Protocol, IsVoter: slices.Contains(r.Voters, n.Name)}
+	}
+	if r.Witness != nil {
+		c.Witness = show(*r.Witness)
+	}
 	for _, n := range r.Nodes { // the quorum device is no node
-		c.Nodes = append(c.Nodes, virtual.Member{Name: n.Name, ID: int(n.ID), Online: n.Online, IP: n.Address, Protocol: n.Protocol})
+		c.Nodes = append(c.Nodes, show(n))
 	}
 	d.shown.Lock()
 	defer d.shown.Unlock()

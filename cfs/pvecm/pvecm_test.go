@@ -1,6 +1,7 @@
 package pvecm
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -84,7 +85,7 @@ func TestMistakesAreRefusedAsUsersKnow(t *testing.T) {
 }
 
 func TestStatusHasTheFormThatUsersKnow(t *testing.T) {
-	r := cluster.Report{Cluster: "lab", Version: 4, Node: "n2", Quorate: true, Expected: 3, Highest: 3, Present: 2, Leader: "n1", Term: 18, Applied: 77,
+	r := cluster.Report{Cluster: "lab", Version: 4, Node: "n2", Quorate: true, Expected: 3, Highest: 3, Present: 2, Leader: "n1", Term: 18, Applied: 77, Voters: []string{"n1", "n2"},
 		Nodes: []cluster.Member{{Name: "n1", ID: 1, Votes: 1, Address: "10.0.0.1", Online: true, Role: "voter"},
 			{Name: "n2", ID: 2, Votes: 1, Address: "10.0.0.2", Online: true, Role: "voter"},
 			{Name: "n3", ID: 3, Votes: 1, Address: "10.0.0.3", Role: "learner"}}}
@@ -127,6 +128,7 @@ Term:             18
 Log index:        77
 Voters:           n1 n2
 Learners:         n3
+Tolerance:        no voter may fail
 `
 	if b.String() != want {
 		t.Errorf("got\n%s\nwant\n%s", b.String(), want)
@@ -136,6 +138,27 @@ Learners:         n3
 	printMembers(&b, r)
 	if got := regexp.MustCompile(`(?m)^0x.*$`).FindAllString(b.String(), -1); len(got) != 3 || got[1] != "0x00000002          1    A,V,NMW 10.0.0.2 (local)" || got[2] != "0x00000000          1            Qdevice" {
 		t.Errorf("with a quorum device:\n%s", b.String())
+	}
+}
+
+func TestStatusSaysHowManyOfSixteenNodesMayFail(t *testing.T) {
+	for offline, want := range map[int][]string{
+		0: {"Total votes:      16\nQuorum:           12\n", "Tolerance:        any 4 of the 9 online voters may fail\n"},
+		4: {"Total votes:      12\nQuorum:           12\n", "Tolerance:        no voter may fail\n"},
+		5: {"Total votes:      11\nQuorum:           12\n", "Tolerance:        1 more of the voters n1, n2, n3, n4, n5 must be online\n"},
+	} {
+		r := cluster.Report{Expected: 16, Present: uint32(16 - offline)}
+		for i := range 16 {
+			r.Nodes = append(r.Nodes, cluster.Member{Name: fmt.Sprint("n", i+1), Votes: 1, Online: i >= offline})
+			if i < 9 {
+				r.Voters = append(r.Voters, r.Nodes[i].Name)
+			}
+		}
+		var b strings.Builder
+		printStatus(&b, r, time.Time{})
+		if got := b.String(); !strings.Contains(got, want[0]) || !strings.Contains(got, want[1]) {
+			t.Errorf("%d offline: got\n%s\nwant %q", offline, got, want)
+		}
 	}
 }
 

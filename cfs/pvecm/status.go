@@ -10,6 +10,7 @@ import (
 
 	"etcpve/cfs/cli"
 	"etcpve/cfs/cluster"
+	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/schema"
 )
 
@@ -65,7 +66,7 @@ func printStatus(out io.Writer, r cluster.Report, now time.Time) {
 	field(out, "Expected votes", r.Expected)
 	field(out, "Highest expected", r.Highest)
 	field(out, "Total votes", r.Present)
-	field(out, "Quorum", r.Expected/2+1)
+	field(out, "Quorum", neededVotes(r))
 	field(out, "Flags", flags(r))
 	fmt.Fprintln(out)
 	printMembers(out, r)
@@ -76,6 +77,9 @@ func printStatus(out io.Writer, r cluster.Report, now time.Time) {
 	field(out, "Log index", r.Applied)
 	field(out, "Voters", orNone(named(r, "voter")))
 	field(out, "Learners", orNone(named(r, "learner")))
+	if len(r.Voters) > 0 {
+		field(out, "Tolerance", r.Quorum().Describe())
+	}
 	switch {
 	case r.Decider != "":
 		field(out, "Votes", r.Decider+" has quorum alone, with more than half of the votes")
@@ -83,6 +87,15 @@ func printStatus(out io.Writer, r cluster.Report, now time.Time) {
 		field(out, "Votes", "each voting node counts once; nodes with more votes are preferred as voters")
 	}
 	printLinks(out, r)
+}
+
+// neededVotes is how many of the total votes are a quorum whichever nodes fail. The votes of learners
+// are in the total and make no majority, so they are added here too.
+func neededVotes(r cluster.Report) int {
+	if r.Decider != "" || len(r.Voters) == 0 {
+		return members.Majority(int(r.Expected))
+	}
+	return int(r.Present) - r.Quorum().MayFail()
 }
 
 // printDoubts says why a node takes less part than others do.

@@ -1,8 +1,9 @@
 // Package voters chooses which nodes are Raft voters and which are learners, one step at a time.
 //
-// New nodes start as learners. The nodes that have been reachable longest become voters, and a dead
-// voter is replaced by a learner that has caught up. No step leaves the live voters without a
-// majority. The caller carries out the steps.
+// New nodes start as learners, and those that have been online longest become voters. A voter that
+// is dead or shuts down is replaced by a learner that has caught up: the learner is promoted first,
+// so the number of voters never shrinks. No step leaves the live voters without a majority.
+// Plan decides, and the Reconciler of the leader carries the steps out.
 package voters
 
 import (
@@ -12,13 +13,23 @@ import (
 	"time"
 )
 
-// DefaultMax is how many nodes vote at most unless more are asked for: every
-// commit waits for a majority of them.
-const DefaultMax = 5
+const (
+	// ReplaceAfter is how long a voter must have been dead before another node takes its vote.
+	// It is longer than a restart of pmxcfs takes.
+	ReplaceAfter = 10 * time.Second
+	// preferAfter is how long a node must have been online before it takes the vote of a live node
+	// with fewer votes. Otherwise an unreliable node would take the vote and lose it all the time.
+	preferAfter = 30 * time.Second
+)
 
-// replaceAfter is how long a voter must have been dead before another node
-// takes its vote: longer than a reboot takes, or votes would wander with each.
-const replaceAfter = 5 * time.Minute
+// A Stop is the reason for which a node's pmxcfs is about to exit.
+type Stop uint8
+
+// The reasons. Their numbers are sent to the leader.
+const (
+	DaemonStops      Stop = iota + 1 // the machine goes on, so this may be a restart
+	MachineShutsDown                 // or reboots
+)
 
 // A Node is what is known of one node.
 type Node struct {
@@ -30,6 +41,20 @@ type Node struct {
 	Alive    bool          // answers now
 	For      time.Duration // how long it has been alive, or dead
 	CaughtUp bool          // has nearly all of the log
+	Leads    bool          // is the leader
+	Stop     Stop          // 0 unless it is about to stop
+
+	isDue bool // is a voter that is to be replaced; set by Plan
+}
+
+// stays reports whether a node can be counted on.
+func (n Node) stays() bool { return n.Alive && n.Stop == 0 }
+
+// Limits apply to the whole cluster.
+type Limits struct {
+	MaxVoters int
+	// KeepsVoters is set while the whole cluster shuts down, so that it starts again with the same voters.
+	KeepsVoters bool
 }
 
 // Act says what a step does to a node.
@@ -66,7 +91,7 @@ func Want(n, most int) int {
 
 // Plan returns the next step towards the group that nodes should form, and
 // whether there is one.
-func Plan(nodes []Node, most int) (Step, bool) {
+func Plan(nodes []Node, limits Limits) (Step, bool) {
 	nodes = slices.Clone(nodes)
 	slices.SortFunc(nodes, func(a, b Node) int { return cmp.Compare(a.ID, b.ID) })
 	// One that is away cannot take over, and the others lose nothing by going on.
@@ -77,12 +102,27 @@ func Plan(nodes []Node, most int) (Step, bool) {
 			}
 		}
 	}
+	if !limits.KeepsVoters {
+		markDue(nodes)
+	}
 	for _, next := range []func([]Node, int) (Step, bool){leave, enter, vote, replace, yield} {
-		if step, ok := next(nodes, most); ok && safe(nodes, step) {
+		if step, ok := next(nodes, limits.MaxVoters); ok && safe(nodes, step) {
 			return step, true
 		}
 	}
 	return Step{}, false
+}
+
+// markDue marks the voters that are to be replaced. A voter that may only be restarting keeps its
+// vote, unless so many stop at once that the others would lose the quorum.
+func markDue(nodes []Node) {
+	staying := count(nodes, func(n Node) bool { return n.Voter && n.stays() })
+	absent := count(nodes, func(n Node) bool { return n.Voter && !n.stays() })
+	isUrgent := absent > 1 && absent >= staying
+	for i, n := range nodes {
+		isDead := !n.Alive && n.For >= ReplaceAfter
+		nodes[i].isDue = n.Voter && !n.stays() && (isDead || isUrgent || n.Stop == MachineShutsDown)
+	}
 }
 
 // Decider returns the node that has more votes than all others of the definition
@@ -137,26 +177,28 @@ func vote(nodes []Node, most int) (Step, bool) {
 	return candidate(nodes)
 }
 
-// replace finds a successor for a voter that stays dead, or that has fewer votes than
+// replace finds a successor for a voter that is due, or that has fewer votes than
 // a listener. The successor votes before the other one stops, so the majority never
 // shrinks meanwhile.
 func replace(nodes []Node, most int) (Step, bool) {
 	next, ok := candidate(nodes)
-	replaced := count(nodes, func(n Node) bool { return n.Voter && (gone(n) || ok && n.Votes < votes(nodes, next.ID)) })
-	if !ok || replaced == 0 || count(nodes, func(n Node) bool { return n.Voter }) > wanted(nodes, most) {
+	if !ok || count(nodes, func(n Node) bool { return n.Voter }) > wanted(nodes, most) {
 		return Step{}, false
 	}
-	return next, true
+	successor := find(nodes, next.ID)
+	return next, slices.ContainsFunc(nodes, func(n Node) bool {
+		isOutranked := n.Voter && n.Votes < successor.Votes && successor.For >= preferAfter
+		return n.isDue || isOutranked
+	})
 }
 
-func votes(nodes []Node, id uint32) uint32 {
-	i := slices.IndexFunc(nodes, func(n Node) bool { return n.ID == id })
-	return nodes[i].Votes
+func find(nodes []Node, id uint32) Node {
+	return nodes[slices.IndexFunc(nodes, func(n Node) bool { return n.ID == id })]
 }
 
-// yield takes the vote of one node when too many have it: of those without a
-// vote by definition, then of the dead, then of those with the fewest votes, then of
-// those alive for the shortest time.
+// yield takes the vote of one node when too many have it: of those without a vote by definition, then of
+// those that are due, then of those with the fewest votes, then of the absent, then of those alive for the
+// shortest time. The leader is last among equals, because it would have to hand its duty over first.
 func yield(nodes []Node, most int) (Step, bool) {
 	var voting []Node
 	for _, n := range nodes {
@@ -169,7 +211,8 @@ func yield(nodes []Node, most int) (Step, bool) {
 		return Step{}, false
 	}
 	slices.SortStableFunc(voting, func(a, b Node) int {
-		return cmp.Or(order(a.Votes > 0, b.Votes > 0), order(!gone(a), !gone(b)), cmp.Compare(a.Votes, b.Votes), order(a.Alive, b.Alive), cmp.Compare(a.For, b.For), cmp.Compare(b.ID, a.ID))
+		return cmp.Or(order(a.Votes > 0, b.Votes > 0), order(!a.isDue, !b.isDue), cmp.Compare(a.Votes, b.Votes),
+			order(a.Alive, b.Alive), order(a.stays(), b.stays()), order(a.Leads, b.Leads), cmp.Compare(a.For, b.For), cmp.Compare(b.ID, a.ID))
 	})
 	return Step{Demote, voting[0].ID}, true
 }
@@ -178,7 +221,7 @@ func yield(nodes []Node, most int) (Step, bool) {
 func candidate(nodes []Node) (Step, bool) {
 	best := -1
 	for i, n := range nodes {
-		if !n.Learner || !n.Defined || n.Votes == 0 || !n.Alive || !n.CaughtUp {
+		if !n.Learner || !n.Defined || n.Votes == 0 || !n.stays() || !n.CaughtUp {
 			continue
 		}
 		if best < 0 || cmp.Or(cmp.Compare(n.Votes, nodes[best].Votes), cmp.Compare(n.For, nodes[best].For)) > 0 {
@@ -196,12 +239,11 @@ func wanted(nodes []Node, most int) int {
 	return Want(count(nodes, func(n Node) bool { return n.Defined && n.Votes > 0 }), most)
 }
 
-// safe reports whether the voters that are alive are a majority before and after
-// the step.
+// safe reports whether the voters that are alive are a majority before and after the step.
+// A voter that stays loses its vote only if the others that stay are a majority.
 func safe(nodes []Node, s Step) bool {
-	majority := func(is func(Node) bool) bool {
-		all := count(nodes, is)
-		return all > 0 && 2*count(nodes, func(n Node) bool { return is(n) && n.Alive }) > all
+	majority := func(votes, counts func(Node) bool) bool {
+		return 2*count(nodes, func(n Node) bool { return votes(n) && counts(n) }) > count(nodes, votes)
 	}
 	now := func(n Node) bool { return n.Voter }
 	after := func(n Node) bool {
@@ -210,10 +252,12 @@ func safe(nodes []Node, s Step) bool {
 		}
 		return n.Voter
 	}
-	return majority(now) && majority(after)
+	isAlive := func(n Node) bool { return n.Alive }
+	if s.Act == Demote && find(nodes, s.ID).stays() && !majority(after, Node.stays) {
+		return false
+	}
+	return majority(now, isAlive) && majority(after, isAlive)
 }
-
-func gone(n Node) bool { return !n.Alive && n.For >= replaceAfter }
 
 func count(nodes []Node, is func(Node) bool) (n int) {
 	for _, node := range nodes {

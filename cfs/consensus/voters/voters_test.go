@@ -28,6 +28,8 @@ func group(text string) (nodes []Node) {
 	return nodes
 }
 
+var nine = Limits{MaxVoters: 9}
+
 func TestPlan(t *testing.T) {
 	for _, c := range []struct {
 		name, nodes string
@@ -42,8 +44,20 @@ func TestPlan(t *testing.T) {
 		{"the third vote of three", "VVL", nil, "promote node 3"},
 		{"four nodes have three votes", "VVVL", nil, ""},
 		{"stable nodes vote first", "VVL1L9L5", nil, "promote node 4"},
-		{"five of eight vote", "VVVVVLLL", nil, ""},
-		{"a reboot changes nothing", "VVVv1vL", func(n []Node) { n[4].For = time.Minute }, ""},
+		{"all of seven vote", "VVVVVVL", nil, "promote node 7"},
+		{"seven of eight vote", "VVVVVVVL", nil, ""},
+		{"nine of twelve vote", "VVVVVVVVVLLL", nil, ""},
+		{"a restart changes nothing", "VVVv0v0L", nil, ""},
+		{"nor does its announcement", "VVVL", func(n []Node) { n[0].Stop = DaemonStops }, ""},
+		{"a stop that would end the quorum moves a vote", "VVv0L", func(n []Node) { n[0].Stop = DaemonStops }, "promote node 4"},
+		{"that of the offline voter", "VVv0V", func(n []Node) { n[0].Stop = DaemonStops }, "demote node 3"},
+		{"a voter that shuts down is replaced", "VVVL", func(n []Node) { n[0].Stop = MachineShutsDown }, "promote node 4"},
+		{"and yields", "VVVV1", func(n []Node) { n[0].Stop = MachineShutsDown }, "demote node 1"},
+		{"the leader last", "VVVV", func(n []Node) { n[0].Stop, n[1].Stop, n[1].Leads = MachineShutsDown, MachineShutsDown, true }, "demote node 1"},
+		{"without a successor it keeps its vote", "VVVl", func(n []Node) { n[0].Stop = MachineShutsDown }, ""},
+		{"a listener that stops is no successor", "VVvL", func(n []Node) { n[3].Stop = DaemonStops }, ""},
+		{"a decider keeps its vote", "VL", func(n []Node) { n[0].Votes, n[0].Stop = 2, MachineShutsDown }, ""},
+		{"more votes wait until their node is stable", "VVVL0", func(n []Node) { n[3].Votes = 2 }, ""},
 		{"a dead voter is replaced", "VVvL", nil, "promote node 4"},
 		{"then it yields", "VVvV", nil, "demote node 3"},
 		{"nobody can replace it", "VVv", nil, ""},
@@ -68,7 +82,7 @@ func TestPlan(t *testing.T) {
 			c.change(nodes)
 		}
 		got := ""
-		if step, ok := Plan(nodes, DefaultMax); ok {
+		if step, ok := Plan(nodes, nine); ok {
 			got = step.String()
 		}
 		if got != c.want {
@@ -77,9 +91,22 @@ func TestPlan(t *testing.T) {
 	}
 }
 
+func TestPlanKeepsTheVoters(t *testing.T) {
+	nodes := group("VVvL")
+	nodes[0].Stop = MachineShutsDown
+	if step, ok := Plan(nodes, Limits{MaxVoters: 9, KeepsVoters: true}); ok {
+		t.Errorf("during a shutdown of the cluster: got %q, want no step", step)
+	}
+	nodes = group("VLL")
+	nodes[0].Stop = DaemonStops
+	if step, ok := Plan(nodes, Limits{MaxVoters: 1}); ok {
+		t.Errorf("for a restart of the only voter: got %q, want no step", step)
+	}
+}
+
 func TestWant(t *testing.T) {
-	for n, want := range map[int]int{1: 1, 2: 2, 3: 3, 4: 3, 5: 5, 6: 5, 50: 5} {
-		if got := Want(n, DefaultMax); got != want {
+	for n, want := range map[int]int{1: 1, 2: 2, 3: 3, 4: 3, 5: 5, 6: 5, 7: 7, 9: 9, 10: 9, 50: 9} {
+		if got := Want(n, nine.MaxVoters); got != want {
 			t.Errorf("Want(%d) = %d, want %d", n, got, want)
 		}
 	}
@@ -91,12 +118,13 @@ func TestWant(t *testing.T) {
 // TestPlanSettles takes random clusters step by step: the plan always ends, and
 // no step leaves the living without a majority that they had.
 func TestPlanSettles(t *testing.T) {
-	for seed := range uint64(2000) {
+	for seed := range uint64(5000) {
 		r := rand.New(rand.NewPCG(seed, 1))
-		nodes := make([]Node, 1+r.IntN(9))
+		nodes := make([]Node, 1+r.IntN(16))
+		limits := Limits{MaxVoters: 1 + r.IntN(9), KeepsVoters: r.IntN(10) == 0}
 		for i := range nodes {
 			nodes[i] = Node{ID: uint32(i + 1), Defined: r.IntN(5) > 0, Votes: []uint32{0, 1, 1, 1, 1, 1, 2, 3, 9}[r.IntN(9)], Alive: r.IntN(4) > 0,
-				For: time.Duration(r.IntN(20)) * time.Minute, CaughtUp: r.IntN(4) > 0}
+				For: time.Duration(r.IntN(60)) * time.Second, CaughtUp: r.IntN(4) > 0, Stop: []Stop{0, 0, 0, DaemonStops, MachineShutsDown}[r.IntN(5)]}
 			switch r.IntN(3) {
 			case 0:
 				nodes[i].Voter = true
@@ -105,7 +133,7 @@ func TestPlanSettles(t *testing.T) {
 			}
 		}
 		steps := 0
-		for step, ok := Plan(nodes, DefaultMax); ok; step, ok = Plan(nodes, DefaultMax) {
+		for step, ok := Plan(nodes, limits); ok; step, ok = Plan(nodes, limits) {
 			if steps++; steps > 5*len(nodes) {
 				t.Fatalf("seed %d: no end: %+v", seed, nodes)
 			}

@@ -355,12 +355,12 @@ func TestMostVoters(t *testing.T) {
 		n   int
 		err string
 	}{
-		"":              {0, ""},
-		"max_voters: 1": {1, ""},
-		"max_voters: 7": {7, ""},
-		"max_voters: 0": {0, "corosync.conf:8: quorum: max_voters: must be 1 to 7"},
-		"max_voters: 8": {0, "corosync.conf:8: quorum: max_voters: must be 1 to 7"},
-		"max_voters: x": {0, `corosync.conf:8: quorum: max_voters: "x" is not a non-negative integer`},
+		"":               {0, ""},
+		"max_voters: 1":  {1, ""},
+		"max_voters: 9":  {9, ""},
+		"max_voters: 0":  {0, "corosync.conf:8: quorum: max_voters: must be 1 to 9"},
+		"max_voters: 10": {0, "corosync.conf:8: quorum: max_voters: must be 1 to 9"},
+		"max_voters: x":  {0, `corosync.conf:8: quorum: max_voters: "x" is not a non-negative integer`},
 	} {
 		root, err := Parse(one("n1", "1", "10.0.0.1") + "}\nquorum {\n" + text + "\n}\n")
 		if err != nil {

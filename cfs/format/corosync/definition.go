@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/text"
 )
 
@@ -29,9 +30,8 @@ type Definition struct {
 	IPVersion string
 }
 
-// mostVoters is the most that quorum.max_voters may ask for: each more makes every
-// save wait for more disks.
-const mostVoters = 7
+// MostVoters is the default and the limit of quorum.max_voters. With more voters, every save would wait for more disks.
+const MostVoters = 9
 
 // A Node is one member by definition.
 type Node struct {
@@ -45,7 +45,7 @@ type Node struct {
 }
 
 // Witness is the name under which the quorum device takes part.
-const Witness = "qdevice"
+const Witness = members.WitnessName
 
 // Node returns the member with the given name.
 func (d Definition) Node(name string) (Node, bool) {
@@ -172,8 +172,8 @@ func maxVoters(root *Section) (int, error) {
 		return 0, nil
 	}
 	n, err := number[uint32](quorum, "quorum", "max_voters", 32)
-	if err == nil && (n == 0 || n > mostVoters) {
-		err = quorum.wrong("quorum", "max_voters", fmt.Sprintf("must be 1 to %d", mostVoters))
+	if err == nil && (n == 0 || n > MostVoters) {
+		err = quorum.wrong("quorum", "max_voters", fmt.Sprintf("must be 1 to %d", MostVoters))
 	}
 	return int(n), err
 }

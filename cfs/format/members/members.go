@@ -4,6 +4,7 @@ package members
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 )
 
 // Members are the nodes of the cluster as one of them sees them.
@@ -14,6 +15,9 @@ type Members struct {
 	Quorate  bool            // Self belongs to a majority
 	Nodes    map[string]Node // by name, Self among them
 	Protocol int             // of Self
+	Voters   []string        // of which a majority is the quorum, the witness among them; nil if pmxcfs names none
+	Witness  *Node           // nil without a quorum device
+	DiskFull bool            // Self has no room for its database, and therefore no quorum
 }
 
 // A Node is a member.
@@ -36,12 +40,24 @@ func Parse(content []byte) (Members, error) {
 			Online   int    `json:"online"`
 			IP       string `json:"ip"`
 			Protocol int    `json:"protocol"`
+			Voter    int    `json:"voter"`
 		} `json:"nodelist"`
+		Witness *struct {
+			Online int `json:"connected"`
+			Voter  int `json:"voter"`
+		} `json:"witness"`
+		DiskFull int `json:"disk-full"`
 	}
 	if err := json.Unmarshal(content, &file); err != nil {
 		return Members{}, fmt.Errorf(".members: %w", err)
 	}
-	m := Members{Self: file.Self, Protocol: file.Protocol, Cluster: file.Cluster != nil, Nodes: map[string]Node{}}
+	m := Members{Self: file.Self, Protocol: file.Protocol, Cluster: file.Cluster != nil, Nodes: map[string]Node{}, DiskFull: file.DiskFull != 0}
+	if file.Witness != nil {
+		m.Witness = &Node{Online: file.Witness.Online != 0}
+		if file.Witness.Voter != 0 {
+			m.Voters = append(m.Voters, WitnessName)
+		}
+	}
 	if m.Cluster {
 		m.Name, m.Quorate = file.Cluster.Name, file.Cluster.Quorate != 0
 	} else {
@@ -49,6 +65,10 @@ func Parse(content []byte) (Members, error) {
 	}
 	for name, n := range file.Nodes {
 		m.Nodes[name] = Node{Online: n.Online != 0, IP: n.IP, Protocol: n.Protocol}
+		if n.Voter != 0 {
+			m.Voters = append(m.Voters, name)
+		}
 	}
+	slices.Sort(m.Voters)
 	return m, nil
 }

@@ -8,6 +8,8 @@ const (
 	// ProtocolPVE93 is announced by nodes that read the files of Proxmox VE 9.3, such as a guest's uid,
 	// and that know the safe defaults of package inherited.
 	ProtocolPVE93 = 1
+	// ProtocolNineVoters is announced by nodes that, as the leader, let up to nine nodes vote. Older ones allow five.
+	ProtocolNineVoters = 1
 	// Protocol is the number that this program announces.
 	Protocol = ProtocolPVE93
 )

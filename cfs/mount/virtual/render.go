@@ -17,6 +17,7 @@ type Member struct {
 	Online   bool
 	IP       string
 	Protocol int // 0 if it announces none
+	IsVoter  bool
 }
 
 // Cluster is what .members and .version say of the cluster. Without nodes it is
@@ -27,6 +28,9 @@ type Cluster struct {
 	Change  int // rises with each change of what is said here
 	Quorate bool
 	Nodes   []Member
+
+	Witness    Member // has no name without a quorum device
+	IsDiskFull bool
 }
 
 func number(b bool) int {
@@ -45,6 +49,12 @@ func Members(node string, c Cluster) []byte {
 		return b.Bytes()
 	}
 	fmt.Fprintf(&b, ",\n\"protocol\": %d", members.Protocol)
+	if w := c.Witness; w.Name != "" { // without the key "online", by which scripts count nodes
+		fmt.Fprintf(&b, ",\n\"witness\": { \"connected\": %d, \"voter\": %d }", number(w.Online), number(w.IsVoter))
+	}
+	if c.IsDiskFull {
+		b.WriteString(",\n\"disk-full\": 1")
+	}
 	fmt.Fprintf(&b, ",\n\"cluster\": { \"name\": %q, \"version\": %d, \"nodes\": %d, \"quorate\": %d },\n\"nodelist\": {\n",
 		c.Name, c.Config, len(c.Nodes), number(c.Quorate))
 	for i, n := range c.Nodes {
@@ -57,6 +67,9 @@ func Members(node string, c Cluster) []byte {
 		}
 		if n.Protocol != 0 {
 			fmt.Fprintf(&b, ", \"protocol\": %d", n.Protocol)
+		}
+		if n.IsVoter {
+			b.WriteString(", \"voter\": 1")
 		}
 		b.WriteByte('}')
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/text"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/status"
@@ -22,13 +23,24 @@ func TestFormsAreThoseOfPmxcfs(t *testing.T) {
 			{Guest: layout.Guest{VMID: 101, Node: "n2", Kind: layout.LXC}, Version: 4},
 		})), "{\n\"version\": 4,\n\"ids\": {\n\"100\": { \"node\": \"n1\", \"type\": \"qemu\", \"version\": 2 },\n\"101\": { \"node\": \"n2\", \"type\": \"lxc\", \"version\": 4 }}\n\n}\n"},
 		{".members", string(Members("n1", Cluster{Name: "lab", Config: 3, Change: 5, Quorate: true, Nodes: []Member{
-			{"n1", 1, true, "10.0.0.1", 1}, {"n2", 2, false, "", 0},
+			{"n1", 1, true, "10.0.0.1", 1, true}, {"n2", 2, false, "", 0, false},
 		}})), "{\n\"nodename\": \"n1\",\n\"version\": 5,\n\"protocol\": 1,\n\"cluster\": { \"name\": \"lab\", \"version\": 3, \"nodes\": 2, \"quorate\": 1 },\n\"nodelist\": {\n" +
-			"  \"n1\": { \"id\": 1, \"online\": 1, \"ip\": \"10.0.0.1\", \"protocol\": 1},\n  \"n2\": { \"id\": 2, \"online\": 0}\n  }\n}\n"},
+			"  \"n1\": { \"id\": 1, \"online\": 1, \"ip\": \"10.0.0.1\", \"protocol\": 1, \"voter\": 1},\n  \"n2\": { \"id\": 2, \"online\": 0}\n  }\n}\n"},
 	} {
 		if c.got != c.want {
 			t.Errorf("%s:\n%s\nwant:\n%s", c.name, c.got, c.want)
 		}
+	}
+}
+
+func TestMembersSayWhatTheQuorumDependsOn(t *testing.T) {
+	m, err := members.Parse(Members("n1", Cluster{IsDiskFull: true, Witness: Member{Name: "qdevice", IsVoter: true},
+		Nodes: []Member{{Name: "n1", Online: true, IsVoter: true}, {Name: "n2", Online: true, IsVoter: true}, {Name: "n3", Online: true}}}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := fmt.Sprint(m.Quorum(), m.DiskFull), "{[n1 n2] [qdevice]} true"; got != want {
+		t.Errorf("online and offline voters, and the full disk: got %s, want %s", got, want)
 	}
 }
 
