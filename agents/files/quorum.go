@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"etcpve/agents/kit/method"
-	clusterplan "etcpve/agents/plan/cluster"
+	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/view"
 )
 
@@ -17,33 +17,19 @@ func (d domain) quorum(context.Context, *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	online := map[string]bool{}
-	for name, n := range m.Nodes {
-		online[name] = m.Cluster && n.Online
-	}
-	answer := method.Record{"quorate": method.Flag(!m.Cluster || m.Quorate)}
-	if essential, err := essentialNodes(view.Of(d.Tree), online); err == nil { // else they are unknown, and the quorum still has to be told
-		answer["essential"] = essential
-	}
-	return answer, nil
+	return method.Record{"quorate": method.Flag(!m.Cluster || m.Quorate), "essential": essentialNodes(m)}, nil
 }
 
-// essentialNodes are the online nodes without which the others are not sure to have quorum.
-func essentialNodes(tree *view.View, online map[string]bool) ([]string, error) {
+// essentialNodes are the online nodes without which the others have no quorum.
+func essentialNodes(m members.Members) []string {
 	essential := []string{}
-	for _, name := range slices.Sorted(maps.Keys(online)) {
-		if !online[name] || len(online) == 1 {
-			continue
-		}
-		others := maps.Clone(online)
-		others[name] = false
-		isKept, err := clusterplan.KeepsQuorum(tree, others)
-		if err != nil {
-			return nil, err
-		}
-		if !isKept {
+	if !m.Cluster || len(m.Nodes) == 1 {
+		return essential
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.Nodes)) {
+		if m.Nodes[name].Online && !m.Quorum(name).HasMajority() {
 			essential = append(essential, name)
 		}
 	}
-	return essential, nil
+	return essential
 }

@@ -9,7 +9,6 @@ import (
 	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/maintenance/plan"
-	clusterplan "etcpve/agents/plan/cluster"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/maintenance"
 	"etcpve/cfs/layout"
@@ -105,12 +104,8 @@ func (c *cluster) rebootBlockers(ctx context.Context) (reasons []string, err err
 	if len(c.Nodes) < 2 {
 		return reasons, nil
 	}
-	others := map[string]bool{}
-	for name, n := range c.Nodes {
-		others[name] = n.Online && name != c.desired.Node
-	}
-	isKept, err := clusterplan.KeepsQuorum(c.tree, others)
-	if !isKept {
+	members, err := c.tree.Members()
+	if !members.Quorum(c.desired.Node).HasMajority() {
 		reasons = append(reasons, "without this node, the cluster could lose its quorum")
 	}
 	return reasons, err

@@ -64,7 +64,7 @@ func All(o Options) []Check {
 	const afterBoot = 5 * time.Minute // leaves the disks and the CPU to the guests that start
 	return []Check{
 		{Name: "members", Look: (&memberCheck{Options: o}).look},
-		{Name: "votes", Every: 20 * time.Second, Look: o.votes},
+		{Name: "votes", Look: votes},
 		{Name: "agents", Look: o.agents},
 		{Name: "storages", Look: o.storages},
 		{Name: "size of /etc/pve", Look: o.treeUsage},

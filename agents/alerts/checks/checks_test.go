@@ -39,7 +39,12 @@ var answers = map[string]any{
 	"status":            method.Record{"boot-info": method.Record{"reboot-required": method.Flag(true)}},
 }
 
-const clusterStatus = `{"full":true,"diverged":["n3"],"clocks":["the clock of node n2 is 2m0s behind those of the others"],"witness":{"online":false}}`
+const clusterStatus = `{"diverged":["n3"],"clocks":["the clock of node n2 is 2m0s behind those of the others"]}`
+
+// twoNodes returns the .members of two online nodes, with further keys.
+func twoNodes(keys string) string {
+	return `{"nodename":"n1",` + keys + `"cluster":{"quorate":1},"nodelist":{"n1":{"online":1,"voter":1},"n2":{"online":1,"voter":1}}}`
+}
 
 // plant returns a tree with the base files and some others.
 func plant(t *testing.T, files map[string]string) string {
@@ -147,7 +152,13 @@ func TestChecks(t *testing.T) {
 			[]string{"ceph-health/B maintenance", "ceph-health/C"}},
 		{"Ceph status", files{".status/ceph/cluster.cfg": "health on n2: HEALTH_WARN\ncheck A on n2: x\noffline checks on n2: A\n"}, []string{"ceph-health/A reported"}},
 		{"Ceph status", files{".status/ceph/cluster.cfg": "health on n2: unknown: no monitor yet\n"}, nil},
-		{"cluster status", nil, []string{"clock-skew/n2", "cluster-fault/n1/disk", "cluster-fault/n1/split-n3", "node-offline/qdevice"}},
+		{"cluster status", nil, []string{"clock-skew/n2", "cluster-fault/n1/split-n3"}},
+		{"members", files{".members": `{"nodename":"n1","disk-full":1,"cluster":{"quorate":0},"nodelist":{"n1":{"online":1},"n2":{"online":1}}}`}, []string{"cluster-fault/n1/disk"}},
+		{"votes", nil, []string{"quorum-at-risk"}},
+		{"votes", files{"ha/manager_status": `{"node_request":{"n3":{"maintenance":1}}}`}, []string{"quorum-at-risk maintenance"}},
+		{"votes", files{".members": twoNodes("")}, []string{"quorum-at-risk"}},
+		{"votes", files{".members": twoNodes(`"witness":{"connected":1,"voter":1},`)}, nil},
+		{"votes", files{".members": twoNodes(`"witness":{"connected":0,"voter":1},`)}, []string{"node-offline/qdevice", "quorum-at-risk"}},
 		{"certificates", nil, []string{"certificate-expiring/n1/pve-ssl.pem -1", "certificate-expiring/pve-root-ca.pem 1"}},
 		{"keys of the certificates", nil, nil},
 		{"keys of the certificates", files{"nodes/n1/pveproxy-ssl.pem": "without a key"}, []string{"certificate-unusable/n1/pveproxy-ssl.pem"}},

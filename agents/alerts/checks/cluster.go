@@ -15,9 +15,9 @@ import (
 	hafiles "etcpve/agents/ha/files"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/reconcile"
-	clusterplan "etcpve/agents/plan/cluster"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/maintenance"
+	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/view"
 )
 
@@ -50,29 +50,39 @@ func (s *Snapshot) isAway(node string) bool {
 	return isMember && (!member.Online || s.isInMaintenance(node))
 }
 
-// othersKeepQuorum reports whether all other members together would have quorum without this node.
-func (o Options) othersKeepQuorum(s *Snapshot) (bool, error) {
-	others := map[string]bool{}
-	for node := range s.Members.Nodes {
-		others[node] = node != o.Node
-	}
-	return clusterplan.KeepsQuorum(view.Of(o.Tree), others)
+// othersKeepQuorum reports whether all other voters together would have quorum without this node.
+func (s *Snapshot) othersKeepQuorum() bool {
+	now := s.Members.Quorum()
+	return members.QuorumOf(slices.Concat(now.Online, now.Offline), func(name string) bool { return name != s.Members.Self }).HasMajority()
 }
 
-// votes finds a cluster that cannot do without this node. All nodes that find it report the same problem.
-func (o Options) votes(_ context.Context, s *Snapshot) (all []problem.Finding, _ error) {
-	if len(s.Members.Nodes) < 2 {
-		return nil, nil
+// votes finds a witness that is offline, and a quorum that survives no failure. All nodes report the same problems.
+func votes(_ context.Context, s *Snapshot) (all []problem.Finding, _ error) {
+	if w := s.Members.Witness; w != nil && !w.Online {
+		f := found(problem.Problem{Condition: problem.NodeOffline, Object: corosync.Witness}, "The quorum device is offline")
+		f.Unknown = !s.HasQuorum()
+		all = append(all, f)
 	}
-	keepsQuorum, err := o.othersKeepQuorum(s)
-	if err != nil {
-		return nil, err
+	quorum := s.Members.Quorum()
+	if len(s.Members.Nodes) < 2 || quorum.MayFail() != 0 {
+		return all, nil
 	}
-	if !keepsQuorum {
-		all = append(all, found(problem.Problem{Condition: problem.QuorumAtRisk},
-			"The cluster would lose its quorum if a single node failed, and could then neither start guests nor change settings"))
+	f := found(problem.Problem{Condition: problem.QuorumAtRisk}, "The cluster would lose its quorum if a single node failed, and could then neither start guests nor change settings")
+	if quorum.Offline != nil {
+		f.Text += "; these voters are offline: " + strings.Join(quorum.Offline, ", ")
+		f.Silenced = s.commonSilence(quorum.Offline)
 	}
-	return all, nil
+	return append(all, f), nil
+}
+
+// commonSilence returns a reason for the absence of some nodes, if each has one.
+func (s *Snapshot) commonSilence(nodes []string) (silence string) {
+	for _, node := range nodes {
+		if silence = s.ofNode(problem.NodeOffline, node, "").Silenced; silence == "" {
+			break
+		}
+	}
+	return silence
 }
 
 // agents checks all processes of this node. Of other nodes it checks the one that would report the rest.
@@ -164,11 +174,10 @@ func (o Options) clusterStatus(ctx context.Context, s *Snapshot) (all []problem.
 		return nil, err
 	}
 	var status struct {
-		Split, Full bool
-		Estranged   string
-		Clocks      []string
-		Diverged    []string
-		Witness     *struct{ Online bool }
+		Split     bool
+		Estranged string
+		Clocks    []string
+		Diverged  []string
 	}
 	if err := json.Unmarshal(out, &status); err != nil {
 		return nil, fmt.Errorf("pvecm status: %w", err)
@@ -178,17 +187,11 @@ func (o Options) clusterStatus(ctx context.Context, s *Snapshot) (all []problem.
 		node, _, _ := strings.Cut(rest, " ")
 		all = append(all, found(problem.Problem{Condition: problem.ClockSkew, Node: node}, "The clock of node "+rest))
 	}
-	if status.Witness != nil && !status.Witness.Online {
-		f := found(problem.Problem{Condition: problem.NodeOffline, Object: corosync.Witness}, "The quorum device is offline")
-		f.Unknown = !s.HasQuorum()
-		all = append(all, f)
-	}
 	addFault := func(holds bool, object, text string) {
 		if holds {
 			all = append(all, found(problem.Problem{Condition: problem.ClusterFault, Node: o.Node, Object: object}, "Node "+o.Node+" "+text))
 		}
 	}
-	addFault(status.Full, "disk", "has no room for the cluster's database")
 	addFault(status.Split, "history", "has another history than the majority")
 	for _, node := range status.Diverged {
 		addFault(true, "split-"+node, "and node "+node+" run in separate groups since 'pvecm expected' (split brain)")

@@ -142,11 +142,7 @@ func (o Options) haProtection(_ context.Context, s *Snapshot) (all []problem.Fin
 		return nil, nil
 	}
 	isAnyAway := slices.ContainsFunc(slices.Collect(maps.Keys(s.Members.Nodes)), s.isAway)
-	keepsQuorum, err := o.othersKeepQuorum(s)
-	if err != nil {
-		return nil, err
-	}
-	if !keepsQuorum {
+	if !s.othersKeepQuorum() {
 		return append(all, found(problem.Problem{Condition: problem.HAUnprotected, Object: "quorum"}, "HA guests would not survive the loss of their node: the other nodes would have no quorum; add a witness or another node")), nil
 	}
 	recoveries, err := hanode.PlanRecovery(o.Tree, []string{o.Node})

@@ -24,13 +24,6 @@ func TestChecksOfHA(t *testing.T) {
 	statusWith := func(state, more string) string {
 		return fmt.Sprintf(`{"master_node":"n2","timestamp":%d,"node_status":{"n1":"online"},"service_status":{"vm:100":{"node":"n1","state":%s}}%s}`, now.Unix(), state, more)
 	}
-	cluster := func(nodes int) string {
-		text := "totem {\n cluster_name: c\n config_version: 1\n}\nnodelist {\n"
-		for i := range nodes {
-			text += fmt.Sprintf(" node {\n name: n%d\n nodeid: %[1]d\n ring0_addr: 192.0.2.%[1]d\n }\n", i+1)
-		}
-		return text + "}\n"
-	}
 	frozenAndOffline := strings.Replace(statusWith(`"freeze"`, ""), "online", "unknown", 1)
 	disarmed, temporary := files{status: statusWith(`"freeze"`, `,"disarm":{}`)}, []string{"ha-unprotected/100/temporary maintenance", "ha-unprotected/100/vm:100?"}
 	for i, c := range []struct {
@@ -52,19 +45,17 @@ func TestChecksOfHA(t *testing.T) {
 		{resources, disarmed, []string{"ha-inactive"}},
 		{recovery, nil, nil},
 		{recovery, disarmed, []string{"ha-unprotected"}},
-		{recovery, files{"corosync.conf": cluster(2)}, []string{"ha-unprotected/quorum"}},
+		{recovery, files{".members": twoNodes("")}, []string{"ha-unprotected/quorum"}},
 		{recovery, files{config: localDisk}, []string{"ha-unprotected/100/vm:100"}},
 		{recovery, files{config: "hostpci0: 01:00.0\n"}, []string{"ha-unprotected/100/vm:100"}},
 		{recovery, files{config: localDisk, ".vmlabels": "100 lock backup\n"}, []string{"ha-unprotected/100/vm:100"}},
 		{recovery, files{config: localDisk, "nodes/n2/maintenance.json": `{"draining":true}`}, temporary},
 		{"votes", nil, nil},
-		{"votes", files{"corosync.conf": cluster(2), "ha/resources.cfg": "", status: ""}, []string{"quorum-at-risk"}},
-		{"votes", files{"corosync.conf": cluster(2) + "quorum {\n device {\n model: net\n nodeid: 9\n net {\n host: 192.0.2.9\n }\n }\n}\n"}, nil},
 		{"watchdog", files{".status/nodes/n1/lrm_status": "state: applied\nwarning: no reset\n"}, []string{"watchdog-failed/n1"}},
 		{"replication jobs", files{".status/nodes/n1/replication.cfg": "state: failed\nerror: job 100-0: x\nerror: job 100-1: x\n", "nodes/n2/maintenance.json": `{"draining":true}`,
 			"replication.cfg": "local: 100-0\n\ttarget n2\n\nlocal: 100-1\n\ttarget n3\n"}, []string{"replication-failed/100/100-0?", "replication-failed/100/100-1"}},
 	} {
-		all := files{".members": strings.Replace(baseFiles[".members"], `"online":0`, `"online":1`, 1), "corosync.conf": cluster(3),
+		all := files{".members": strings.Replace(baseFiles[".members"], `"online":0`, `"online":1`, 1),
 			"ha/resources.cfg": "vm: 100\n", status: statusWith(running, ""), config: "memory: 64\n"}
 		maps.Copy(all, c.files)
 		if got := findings(t, c.check, all); !slices.Equal(got, c.want) {

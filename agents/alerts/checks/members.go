@@ -44,8 +44,12 @@ func (c *memberCheck) look(_ context.Context, s *Snapshot) (all []problem.Findin
 	if c.before, c.outages = s.ha, outages; s.HasQuorum() {
 		return all, nil
 	}
+	if s.Members.DiskFull {
+		p := problem.Problem{Condition: problem.ClusterFault, Node: c.Node, Object: "disk"}
+		return append(all, found(p, "Node "+c.Node+" has no room for the cluster's database, and is read-only until space is freed in /var/lib/pve-cluster")), nil
+	}
 	p, text := problem.Problem{Condition: problem.QuorumLost}, "There is no quorum on "+strings.Join(online, ", ")
-	if len(online) > len(offline) { // the network is just back, or this node's disk is full
+	if offline == nil || s.Members.Quorum().HasMajority() { // the network is just back
 		return append(all, found(p, "There is no quorum on "+c.Node)), nil
 	}
 	if !slices.ContainsFunc(offline, func(node string) bool { return !s.isLeaving(node) }) {

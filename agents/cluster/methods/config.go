@@ -13,6 +13,7 @@ import (
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
 
@@ -107,13 +108,15 @@ func (d domain) device(context.Context, *method.Call) (any, error) {
 	if err != nil || root == nil {
 		return r, err
 	}
-	defined, err := corosync.Define(root)
-	for _, n := range defined.Nodes {
-		if n.Witness {
-			r["Model"], r["Name"], r["QNetd host"] = "net", n.Name, n.Address()
+	defined, e1 := corosync.Define(root)
+	members, e2 := view.Of(d.Tree).Members()
+	if w, _ := defined.Node(corosync.Witness); w.Witness {
+		r["Model"], r["Name"], r["QNetd host"], r["State"] = "net", w.Name, w.Address(), "Connect failed" // the words of corosync-qdevice
+		if members.Witness != nil && members.Witness.Online {
+			r["State"] = "Connected"
 		}
 	}
-	return r, err
+	return r, errors.Join(e1, e2)
 }
 
 // joining is what 'pvecm add' and the pages of Proxmox VE need.

@@ -135,6 +135,11 @@ func TestWhoIsThere(t *testing.T) {
 	ask("/cluster/config/totem", `{"data":{"cluster_name":"lab","config_version":"3","version":"2"}}`)
 	ask("/cluster/config/apiversion", `{"data":1}`)
 	ask("/cluster/config/qdevice", `{"data":{}}`)
+	tree.Put("corosync.conf", tree.Read("corosync.conf")+"quorum {\n device {\n model: net\n nodeid: 9\n net {\n host: 192.0.2.9\n }\n }\n}\n")
+	const device = `{"data":{"Model":"net","Name":"qdevice","QNetd host":"192.0.2.9","State":`
+	ask("/cluster/config/qdevice", device+`"Connect failed"}}`)
+	tree.Put(".members", strings.Replace(tree.Read(".members"), "{", `{"witness":{"connected":1},`, 1))
+	ask("/cluster/config/qdevice", device+`"Connected"}}`)
 	ask("/cluster/config/join", `{"data":{"config_digest":"`) // although n2 has not joined yet
 	tree.Put("nodes/n2/pve-ssl.pem", tree.Read("nodes/n1/pve-ssl.pem"))
 	ask("/cluster/config/join", `{"data":{"config_digest":"`)

@@ -12,7 +12,6 @@ import (
 
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/plan"
-	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/layout/pvefs"
 )
 
@@ -182,18 +181,20 @@ func TestAFailureRecoversAReplicatedGuestFromItsCopy(t *testing.T) {
 	}
 }
 
-func TestQuorumAfterAFailure(t *testing.T) {
-	for _, c := range []struct {
-		nodes, failed int
-		want          outlook
-	}{{1, 1, lost}, {2, 1, lost}, {3, 1, kept}, {3, 2, lost}, {4, 1, kept}, {4, 2, uncertain}, {4, 3, lost}, {5, 2, kept}, {9, 2, kept}, {9, 3, uncertain}, {9, 7, lost}} {
-		var d corosync.Definition
-		online := map[string]bool{}
-		for i := range c.nodes {
-			d.Nodes, online[fmt.Sprint(i)] = append(d.Nodes, corosync.Node{Name: fmt.Sprint(i), Votes: 1}), i >= c.failed
-		}
-		if got := quorumWith(d, online); got != c.want {
-			t.Errorf("%d of %d nodes fail: got %d, want %d", c.failed, c.nodes, got, c.want)
+func TestAFailureCountsOnlyVoters(t *testing.T) {
+	var nodes []string
+	for i := 1; i <= 16; i++ {
+		nodes = append(nodes, fmt.Sprintf(`"n%d":{"online":1,"voter":%d}`, i, map[bool]int{true: 1}[i <= 8 || i == 16]))
+	}
+	p := plannerWith(t, map[string]string{".members": `{"nodename":"n1","cluster":{"quorate":1},"nodelist":{` + strings.Join(nodes, ",") + "}}"})
+	for failed, want := range map[string]string{
+		"n1 n2 n3":                       "keeps its quorum; until votes have moved, any 1 of the 6 online voters may fail",
+		"n1 n2 n3 n4 n9 n10 n11 n12 n13": "keeps its quorum; until votes have moved, no voter may fail",
+		"n1 n2 n3 n4 n16":                "no guest can be started or recovered; 1 more of the voters n1, n16, n2, n3, n4 must be online",
+	} {
+		r, err := p.PlanFailure(strings.Fields(failed))
+		if err != nil || !strings.Contains(r.String(), want) || len(r.Unknown) > 0 {
+			t.Errorf("%s: got %v and\n%s\nwant %q", failed, err, r, want)
 		}
 	}
 }

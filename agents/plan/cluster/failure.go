@@ -22,9 +22,9 @@ var ErrNoMember = errors.New("no such cluster node")
 // A failure is the plan for the loss of some nodes while it is being made.
 type failure struct {
 	plan.Result
-	tree   *view.View
-	failed []string
-	quorum outlook
+	tree        *view.View
+	failed      []string
+	losesQuorum bool
 }
 
 // PlanFailure returns what would happen if nodes lost power now: to the quorum, to their guests,
@@ -45,7 +45,7 @@ func (p Planner) PlanFailure(failed []string) (plan.Result, error) {
 		return f.Result, err
 	}
 	var recovered map[string]ha.Recovery
-	if f.quorum != lost {
+	if !f.losesQuorum {
 		if recovered, err = ha.PlanRecovery(p.Tree, failed); err != nil {
 			f.Unknown = append(f.Unknown, plan.Note{Source: plan.Source{Agent: "ha"}, Text: err.Error()})
 		}
@@ -61,7 +61,7 @@ func (f *failure) addGuests(online map[string]bool, recovered map[string]ha.Reco
 	}
 	fenced := map[string]bool{}
 	for _, g := range guests {
-		if f.quorum == lost && online[g.Node] && services.Managed(resources.ID(g.Kind, g.VMID)) {
+		if f.losesQuorum && online[g.Node] && services.Managed(resources.ID(g.Kind, g.VMID)) {
 			fenced[g.Node] = true
 		}
 	}
@@ -84,7 +84,7 @@ func (f *failure) addGuests(online map[string]bool, recovered map[string]ha.Reco
 		switch r, isRecovered := recovered[sid]; {
 		case isRecovered:
 			f.addRecovery(g, at, r)
-		case runs && f.quorum == lost:
+		case runs && f.losesQuorum:
 			f.Pending = append(f.Pending, plan.Note{Source: at, Text: "the guest stays down until the cluster has quorum again"})
 		case runs && !services.Managed(sid):
 			f.Pending = append(f.Pending, plan.Note{Source: at, Text: "the guest is not an HA resource, and stays down until node " + node + " is back"})

@@ -55,7 +55,7 @@ func New(tree pvefs.Tree, methods []method.Method) *cli.Tool {
 		"log":     {Print: printing(printLog)},
 		"diff":    {Print: printDiff},
 		"blame":   {Print: printing(printBlame)},
-		"health":  {Print: printHealth},
+		"health":  {Print: func(c *cli.Call, answer any) error { return printHealth(c, tree, answer) }},
 		"verify":  {Print: printFindings},
 		"pending": {Print: printing(printPending)},
 		"undo":    {Before: func(ctx context.Context, c *cli.Call, v schema.Values) error { return showUndo(ctx, undo, c, v) }, Print: printOutcome},

@@ -9,6 +9,8 @@ import (
 	"etcpve/agents/alerts/problem"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/cli"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout/pvefs"
 )
 
 // The exit codes of monitoring plugins.
@@ -21,8 +23,8 @@ const (
 
 var healthWords = [...]string{healthOK: "OK", healthWarning: "WARNING", healthCritical: "CRITICAL", healthUnknown: "UNKNOWN"}
 
-// printHealth begins with the one line that monitoring systems show.
-func printHealth(c *cli.Call, answer any) error {
+// printHealth begins with the one line that monitoring systems show. In a cluster it ends with how many nodes may fail.
+func printHealth(c *cli.Call, tree pvefs.Tree, answer any) error {
 	var details strings.Builder
 	counts, isIncomplete := map[string]int{}, false
 	for _, p := range answer.([]method.Record) {
@@ -33,6 +35,14 @@ func printHealth(c *cli.Call, answer any) error {
 		counts[label]++
 		isIncomplete = isIncomplete || p["condition"] == problem.NotChecked && label == problem.Warning
 		fmt.Fprintf(&details, "%s: %s\n    %s\n", label, p["text"], p["advice"])
+	}
+	members, err := view.Of(tree).Members()
+	if err != nil {
+		return err
+	}
+	// A node may lack quorum although enough voters are online. The problems then say why.
+	if quorum := members.Quorum(); members.Cluster && members.Quorate == quorum.HasMajority() {
+		fmt.Fprintf(&details, "quorum: %s\n", quorum.Describe())
 	}
 	code := healthOK
 	switch {
