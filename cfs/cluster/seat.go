@@ -176,13 +176,17 @@ func (c *Cluster) troubled() string {
 }
 
 // listen opens an address for streams, whether or not it is there just now, as while its
-// interface is down.
+// interface is down. A witness listens on all addresses, so that it can be set up again at a new one.
 func (c *Cluster) listen(ctx context.Context, a netip.Addr) (net.Listener, error) {
 	config := net.ListenConfig{Control: freebind.Control}
 	if !isLocal(a) {
 		c.log.Warn("link has no address here yet", "address", a.String())
 	}
-	l, err := config.Listen(ctx, "tcp", netip.AddrPortFrom(a, c.config.Port).String())
+	address := netip.AddrPortFrom(a, c.config.Port).String()
+	if c.config.Witness {
+		address = c.anyAddress()
+	}
+	l, err := config.Listen(ctx, "tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("cannot listen for connections from the other nodes: %w", err)
 	}

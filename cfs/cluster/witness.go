@@ -121,13 +121,16 @@ func (c *Cluster) awaitSetup(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	listener, err := net.Listen("tcp", ":"+strconv.Itoa(int(c.config.Port)))
+	listener, err := net.Listen("tcp", c.anyAddress())
 	if err != nil {
 		return fmt.Errorf("the witness cannot listen on its port: %w", err)
 	}
 	c.log.Info("witness waits for 'pvecm qdevice setup'", "address", listener.Addr().String(), "fingerprint", fingerprint)
 	return peer.New(c.config.Node, stranger{c.config.Home}, nil, reception{c}, c.log).Run(ctx, listener)
 }
+
+// anyAddress is where a witness listens for streams.
+func (c *Cluster) anyAddress() string { return ":" + strconv.Itoa(int(c.config.Port)) }
 
 // A stranger knows no member.
 type stranger struct{ home.Home }
