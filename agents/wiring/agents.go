@@ -33,6 +33,7 @@ import (
 	"etcpve/agents/kit/sample"
 	"etcpve/agents/lxc/inuse"
 	"etcpve/agents/maintenance"
+	"etcpve/agents/maintenance/recovery"
 	"etcpve/agents/node/acme"
 	"etcpve/agents/qemu/archive/inside"
 	"etcpve/agents/qemu/live/record"
@@ -280,6 +281,7 @@ func (p env) methods(who *access.Authenticator, log *slog.Logger) []method.Metho
 		alerts.Table(p.Tree),
 		p.gitOps().Methods(),
 		maintenance.Table(p.maintenance(who, log)),
+		recovery.Table(recovery.Options{Tree: p.Tree, Node: p.Node, Logs: p.taskLogs(), Catalog: p.catalog(), Use: p.use(who, log)}),
 	)
 }
 

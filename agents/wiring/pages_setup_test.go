@@ -106,12 +106,11 @@ func (v *visitor) recoversGuests() {
 	v.saved("nodes/n1/qemu-server/300.conf", "nas:300/")
 	v.onNode(1, "pveagent qm start 300 && pveagent qm stop 300")
 
-	v.does("#/guest/201", "Recover", "From shared storage", "fenced=1", "Recover", "?volumes that only node 'n3' can read")
-	v.does("Cancel", "Recover", "?The copy is")
+	v.does("#/guest/201", "Recover", "?The copy is", "!From shared storage")
 	v.savesPictures("recovery")
 	v.does("From the copy on n2", "?configuration: scsi1 (local:201/", "fenced=1")
 	v.savesPictures("recovery-from-a-copy")
-	v.does("Use this copy", ".")
+	v.does("Recover", ".")
 	v.saved("nodes/n2/qemu-server/201.conf", "local:201/")
 	v.prints(2, "pveagent qm start 201 && pveagent qm stop 201 && echo started", "started")
 }

@@ -146,6 +146,21 @@ func TestAnOfflineNodeIsNotifiedWithWhatBecameOfItsGuests(t *testing.T) {
 	}
 }
 
+func TestAnOfflineNodeIsNotifiedWithItsGuestsOutsideHA(t *testing.T) {
+	tree := pvefs.At(plant(t, map[string]string{"power/100": "running\n", "power/101": "stopped\n", "power/102": "running\n", "power/103": "running\n"}))
+	members, err := view.Of(tree).Members()
+	if err != nil {
+		t.Fatal(err)
+	}
+	guests := map[uint32]layout.Guest{100: {Node: "n3", Kind: layout.QEMU}, 101: {Node: "n3", Kind: layout.QEMU}, 102: {Node: "n3", Kind: layout.LXC}, 103: {Node: "n2", Kind: layout.LXC}}
+	c := &memberCheck{Options: Options{Tree: tree, Node: "n1"}}
+	all, err := c.look(t.Context(), &Snapshot{Now: now, Members: members, Guests: guests, isDrained: never, isLeaving: never})
+	const want = "Node n3 is offline; outside HA it ran vm:100, ct:102, which 'pvenode recover n3' brings back"
+	if err != nil || len(all) != 1 || all[0].Text != want {
+		t.Errorf("got %+v and %v, want %q", all, err, want)
+	}
+}
+
 func TestAShutdownInOrderSilencesWhatFollowsFromIt(t *testing.T) {
 	type files = map[string]string
 	const leaving, alone = `{"mode":"restart","leaving":1}`, `{"nodename":"n1","cluster":{"quorate":0},"nodelist":{"n1":{"online":1},"n2":{},"n3":{}}}`

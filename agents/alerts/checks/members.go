@@ -2,13 +2,16 @@ package checks
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"etcpve/agents/alerts/problem"
+	"etcpve/agents/guest/power"
 	"etcpve/agents/ha"
+	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/view"
 )
 
@@ -62,7 +65,7 @@ func servicesOf(status ha.ManagerStatus, node string) []string {
 	return slices.DeleteFunc(status.SIDs(), func(sid string) bool { return status.Services[sid].Node != node })
 }
 
-// offlineNode returns the one finding about a node and its HA guests that should run.
+// offlineNode returns the one finding about a node and its guests that should run.
 func (c *memberCheck) offlineNode(s *Snapshot, node string, o outage) problem.Finding {
 	f, isLeaving := found(s.ofNode(problem.NodeOffline, node, ""), "Node "+node+" is offline"), s.isLeaving(node)
 	if f.Unknown = !s.HasQuorum(); isLeaving {
@@ -90,8 +93,26 @@ func (c *memberCheck) offlineNode(s *Snapshot, node string, o outage) problem.Fi
 	if recovered != nil {
 		f.Text += "; HA has recovered " + strings.Join(recovered, ", ")
 	}
-	if hasFailedWithGuests := !isLeaving && len(down)+len(recovered) > 0; hasFailedWithGuests {
+	if isLeaving {
+		return f
+	}
+	unmanaged := c.unmanagedGuests(s, node, requests)
+	if unmanaged != nil {
+		f.Text += fmt.Sprintf("; outside HA it ran %s, which 'pvenode recover %s' brings back", strings.Join(unmanaged, ", "), node)
+	}
+	if len(down)+len(recovered)+len(unmanaged) > 0 {
 		f.Silenced = "" // no maintenance explains that
 	}
 	return f
+}
+
+// unmanagedGuests returns the guests of a node that should run, and that HA does not recover.
+func (c *memberCheck) unmanagedGuests(s *Snapshot, node string, services resources.Services) (sids []string) {
+	for _, vmid := range slices.Sorted(maps.Keys(s.Guests)) {
+		g := s.Guests[vmid]
+		if sid := resources.ID(g.Kind, vmid); g.Node == node && !services.Managed(sid) && power.IsOn(c.Tree, vmid) {
+			sids = append(sids, sid)
+		}
+	}
+	return sids
 }

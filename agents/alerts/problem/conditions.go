@@ -173,7 +173,7 @@ var Conditions = map[string]Condition{
 		Meaning: "A node has guests, other than templates, that are in no backup job.",
 		Advice:  "Add them to a job. List them with: pvesh get /cluster/backup-info/not-backed-up"},
 	NodeOffline: {Severity: Error, Action: Notify, Duration: 20,
-		Meaning: "A node or the quorum device does not answer. The text says what has become of the node's HA guests.",
+		Meaning: "A node or the quorum device does not answer. The text says what has become of the node's guests.",
 		Advice:  "Check its power and network. If it is lost, see etcpve-troubleshooting(7)."},
 	NotChecked: {Severity: Warning, Action: List, Duration: 120,
 		Meaning: "A check fails, so there may be problems that are not listed.",

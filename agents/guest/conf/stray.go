@@ -73,6 +73,9 @@ func (f Files) AwaitRelease(ctx context.Context, vmid uint32, blocks func(holdin
 			if err != nil {
 				return err
 			}
+			if advice := holder.OfflineAdvice(view.Of(f.Tree), r.Node); advice != "" {
+				return fmt.Errorf("guest %d was last on node %s%s", vmid, r.Node, advice)
+			}
 			if r.Problem != "" {
 				return fmt.Errorf("%s: migration failed: %s", holder.Describe(r, vmid), r.Problem)
 			}

@@ -65,6 +65,11 @@ func (f Files) MoveWithoutVolumes(ctx context.Context, vmid uint32, to string, i
 	return errors.Join(err, f.UnlockMigrated(context.WithoutCancel(ctx), vmid))
 }
 
+// MoveLocked gives the file of a locked guest that runs nowhere to another node, without its volumes.
+func (f Files) MoveLocked(ctx context.Context, g layout.Guest, to string) error {
+	return f.moveAndRelease(ctx, g, to, func(holding.Record) error { return nil })
+}
+
 // moveAndRelease renames the file of a locked guest, and removes its holder record unless refuse objects.
 func (f Files) moveAndRelease(ctx context.Context, g layout.Guest, to string, refuse func(holding.Record) error) error {
 	held, err := holding.Read(view.Of(f.Tree), g.VMID) // a start may have come before the lock

@@ -54,6 +54,15 @@ func Describe(r holding.Record, vmid uint32) string {
 	return fmt.Sprintf("the local volumes of guest %d are still on node %s", vmid, r.Node)
 }
 
+// OfflineAdvice continues an error that ends with the name of a guest's node. It is "" unless that node is offline.
+func OfflineAdvice(v *view.View, node string) string {
+	members, err := v.Members()
+	if err != nil || !members.Cluster || members.Nodes[node].Online {
+		return ""
+	}
+	return fmt.Sprintf(", which is offline; if it is switched off, 'pvenode recover %s' brings its guests back", node)
+}
+
 // Hibernated says what to do about a hibernated guest whose file was moved away from its local volumes.
 const Hibernated = "a hibernated guest cannot be migrated; move its file back and start it there"
 

@@ -30,7 +30,6 @@ func (d Domain) moves() []method.Method {
 		{At: "POST" + one + "/migrate", Tool: "{tool} migrate <vmid> <target>", Text: "Migrate a guest to another node, including its local disks. The task runs on the source node.",
 			Needs: needs, Do: d.Task("migrate", Unlocked, leave), Keys: d.taskKeys("migrate")},
 		d.placing(),
-		d.recovery(),
 		d.discarding(),
 	}
 }

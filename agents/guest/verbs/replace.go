@@ -12,6 +12,7 @@ import (
 
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/guestkit"
+	"etcpve/agents/guest/holder"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/host"
@@ -19,6 +20,7 @@ import (
 	"etcpve/agents/storage/series"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/tasks"
+	"etcpve/cfs/format/view"
 )
 
 // replacesKey is where a task notes that the guest was there before.
@@ -34,6 +36,9 @@ func (j Work) Claim(ctx context.Context) error {
 	if err := j.Log.LockGuest(ctx, j.VMID, tasks.Exclusive); err != nil {
 		return err
 	}
+	if j.DeadNode() != "" {
+		return j.claimFromDeadNode(ctx)
+	}
 	release, err := j.TakeVolumes(ctx)
 	if err != nil {
 		return err
@@ -47,7 +52,7 @@ func (j Work) Claim(ctx context.Context) error {
 	case !exists:
 		return j.Reserve(ctx, j.VMID, guestkit.LockCreate)
 	case !j.Bool("force") || g.Kind != j.Kind || g.Node != j.Node:
-		return fmt.Errorf("%s %s %d already exists on node '%s'", emsg, guestkit.Noun(g.Kind), j.VMID, g.Node)
+		return fmt.Errorf("%s %s %d already exists on node '%s'%s", emsg, guestkit.Noun(g.Kind), j.VMID, g.Node, holder.OfflineAdvice(view.Of(j.Tree), g.Node))
 	}
 	return j.WithLock(ctx, j.VMID, func(held conf.Files) error { // so that no start comes between the look and the lock
 		running, err := j.Running(ctx, j.VMID)
@@ -77,16 +82,23 @@ func (j Work) Claim(ctx context.Context) error {
 // the old guest are deleted; its other volumes stay as unusedN, because their data may exist
 // nowhere else. While the new configuration is still locked for its creation, nothing is deleted yet.
 func (j Work) ReplaceBy(ctx context.Context, c *guest.Config, contained []guest.Volume) error {
-	record, err := inventory.Load(j.Tree, j.VMID)
-	if err != nil {
+	record, e1 := inventory.Load(j.Tree, j.VMID)
+	storages, e2 := view.Of(j.Tree).Storages()
+	if err := errors.Join(e1, e2); err != nil {
 		return err
 	}
 	if j.deletesFirst() { // what the backup replaces is gone
 		contained = nil
 	}
 	var doomed, kept []string
-	err = j.SaveRestored(ctx, contained, c, func(now *guest.Config) error {
+	err := j.SaveRestored(ctx, contained, c, func(now *guest.Config) (err error) {
 		doomed, kept = j.splitOldVolumes(ctx, now, c, contained, record)
+		if j.DeadNode() != "" {
+			if kept, err = j.spareNewerVolumes(now, doomed, kept, storages); err != nil {
+				return err
+			}
+			doomed = nil
+		}
 		now.Main, now.Pending = c.Main.Clone(), c.Pending
 		clear(now.Snapshots)
 		clear(now.Special)
@@ -107,6 +119,9 @@ func (j Work) ReplaceBy(ctx context.Context, c *guest.Config, contained []guest.
 		return nil
 	}
 	j.ChangeSeries(ctx)
+	if err := j.trashSuperseded(context.WithoutCancel(ctx)); err != nil {
+		j.Log.Warnf("the guest's former volumes (%s) are not all listed in the trash: %s", j.Text(supersededKey), err)
+	}
 	return j.FreeReplaced(context.WithoutCancel(ctx))
 }
 
@@ -249,6 +264,9 @@ func (j Work) UndoReplace(ctx context.Context) error {
 	if err != nil || isOthers {
 		return errors.Join(err, j.Discard(ctx))
 	}
+	if j.DeadNode() != "" {
+		return errors.Join(j.returnToDeadNode(ctx), j.Discard(ctx))
+	}
 	err = j.RemoveLock(ctx, j.VMID, guestkit.LockCreate)
 	return errors.Join(job.Gone(err), j.Discard(ctx))
 }
@@ -261,6 +279,9 @@ func (j Work) RepairReplace(ctx context.Context) error {
 	}
 	if j.Text(completeKey) != "" {
 		j.ChangeSeries(ctx)
+		if err := j.trashSuperseded(ctx); err != nil {
+			return err
+		}
 	}
 	return j.GoOn(ctx)
 }

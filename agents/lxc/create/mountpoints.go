@@ -83,7 +83,9 @@ func (w work) replacedStorages(ctx context.Context) (map[string]string, error) {
 	if !w.Bool("force") {
 		return nil, nil
 	}
-	c, err := w.Load(ctx, w.VMID)
+	files := w.Files
+	files.Node = cmp.Or(w.DeadNode(), w.Node)
+	c, err := files.Load(ctx, w.VMID)
 	if err != nil {
 		return nil, job.Gone(err)
 	}

@@ -10,7 +10,6 @@ import (
 func TestGoldenMethods(t *testing.T) {
 	methodtest.Check(t, Table(guests.Domain{}, ""), map[string]string{
 		"DELETE /etcpve/nodes/{node}/lxc/{vmid}":        "the browser cannot delete a file",
-		"POST /etcpve/nodes/{node}/lxc/{vmid}/recover":  "the browser cannot move a file",
 		"GET /etcpve/nodes/{node}/lxc/{vmid}/placement": "migration, HA and drains share one check",
 		"POST /etcpve/nodes/{node}/lxc/{vmid}/renumber": "a guest can change its VMID",
 		"PUT" + one + "/config: restart":                "a key of our own",

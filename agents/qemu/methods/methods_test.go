@@ -35,7 +35,6 @@ import (
 func TestGoldenMethods(t *testing.T) {
 	methodtest.Check(t, Table(guests.Domain{}, ""), map[string]string{
 		"DELETE /etcpve/nodes/{node}/qemu/{vmid}":        "the browser cannot delete a file",
-		"POST /etcpve/nodes/{node}/qemu/{vmid}/recover":  "the browser cannot move a file",
 		"GET /etcpve/nodes/{node}/qemu/{vmid}/placement": "migration, HA and drains share one check",
 		"POST /etcpve/nodes/{node}/qemu/{vmid}/renumber": "a guest can change its VMID",
 		"POST /nodes/{node}/qemu: delete-first":          "Proxmox VE always deletes first",

@@ -13,6 +13,13 @@ import (
 	"etcpve/cfs/format/section"
 )
 
+// Lacking returns what the activation of a copy would take out of a configuration.
+func Lacking(c *guest.Config, own replica.Copy, storages *section.Document) []string {
+	c = c.Clone()
+	own.Disks = FollowEdits(c, own.Disks)
+	return UseCopy(c, own, storages)
+}
+
 // UseCopy makes a configuration name the volumes of a copy, and returns what it had to remove.
 func UseCopy(c *guest.Config, own replica.Copy, storages *section.Document) (removed []string) {
 	copyOf := copiesByName(c, own)

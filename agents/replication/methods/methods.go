@@ -360,8 +360,7 @@ func removedByTakeover(v *view.View, g layout.Guest, own replica.Copy) []string 
 	if e1 != nil || e2 != nil { // then the copy cannot be activated either
 		return nil
 	}
-	own.Disks = drives.FollowEdits(c, own.Disks)
-	return drives.UseCopy(c, own, storages)
+	return drives.Lacking(c, own, storages)
 }
 
 func describeCopy(v *view.View, g replication.Guest, node string, live bool) method.Record {

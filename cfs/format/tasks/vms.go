@@ -105,7 +105,7 @@ func vmCreateTypes() []Type {
 	}
 	return []Type{
 		{Name: "qmcreate", Text: "Create a VM.", UndoneBy: "qmdestroy", Keys: create, Extra: schema.Keys{"archive": nil, "force": nil, "delete-first": nil, "unique": nil, "allow-identity-mismatch": nil}},
-		{Name: "qmrestore", Text: "Restore a VM from a backup.", Keys: restore, Extra: create.With(restore).With(internal("authorized-backup"))},
+		{Name: "qmrestore", Text: "Restore a VM from a backup.", Keys: restore, Extra: create.With(restore).With(internal("authorized-backup", "recovers-from"))},
 		{Name: "qmclone", Access: Shared, Text: "Clone a VM, a template or a snapshot.", UndoneBy: "qmdestroy", Keys: cloneKeys(layout.QEMU).With(schema.Keys{
 			"name":   schema.Named("dns-name").Help("Name of the clone."),
 			"format": imageFormat(),

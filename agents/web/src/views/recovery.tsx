@@ -11,9 +11,7 @@ import { type Form, openForm } from "../parts/form";
 import { useLoad } from "../parts/load";
 import { useQuorum } from "../parts/quorum";
 import type { Row } from "../parts/register";
-import { may } from "../rights";
-import { go, routeOf } from "../router";
-import { guestName, guestOf, nameOf, onlineNodes, type Resource } from "../store";
+import { guestName, guestOf, nameOf, type Resource } from "../store";
 import { t } from "../texts";
 
 /** The part of a form that has the user vouch for an offline node being off. */
@@ -45,28 +43,56 @@ export function activateCopy(copy: Row) {
 	});
 }
 
-const moveFile = (g: Resource) =>
-	openForm({
+const ageOf = (source: Row) => span(Math.max(1, Number(source.age)));
+
+/** Says what a guest loses if it comes from a source. */
+function lossOf(g: Resource, source: Row) {
+	const node = (source.nodes as string[])[0] ?? "";
+	if (source.source === "shared") return t("unusedStayBehind", g.node);
+	if (source.source === "backup") return t("backupLosesChanges", ageOf(source));
+	return source.in_sync ? t("copyIsInSync", node) : t("copyLosesChanges", node, ageOf(source));
+}
+
+function recoverFrom(g: Resource, source: Row) {
+	const nodes = source.nodes as string[];
+	return openForm({
 		title: `${nameOf(g)}: ${t("recover")}`,
 		method: `POST /etcpve/nodes/{node}/${g.type}/{vmid}/recover`,
 		of: g,
 		...fencing(g.node),
 		fields: ["target", "fenced"],
-		extra: () => <p>{`${t("startsAfterRecovery")} ${t("unusedStayBehind", g.node)}`}</p>,
-		choices: { target: onlineNodes().map((node) => choice(node)) },
-		begin: { target: onlineNodes()[0] ?? "" },
+		offers: (name) => name === "storage" && source.source === "backup",
+		content: g.type === "lxc" ? "rootdir" : "images",
+		fixed: { source: textOf(source.source), ...(source.archive ? { archive: textOf(source.archive) } : {}) },
+		extra: () => (
+			<>
+				<p>{`${t("startsAfterRecovery")} ${lossOf(g, source)}`}</p>
+				{!!source.lacks && <p class="alert warn">{t("copyLacks", textOf(source.lacks))}</p>}
+				{!!source.reason && <p class="alert warn">{textOf(source.reason)}</p>}
+			</>
+		),
+		choices: { target: nodes.map((node) => choice(node)) },
+		begin: { target: textOf(source.target ?? nodes[0]) },
 		verb: t("recover"),
 		bad: true,
 	});
+}
+
+/** Returns the label of a source's button, and the line below it. */
+function describe(source: Row): [string, string] {
+	if (source.source === "shared") return [t("fromSharedStorage"), t("fromSharedStorageHelp")];
+	if (source.source === "backup") return [t("fromBackup"), t("backupAge", ageOf(source))];
+	return [t("fromCopyOn", (source.nodes as string[])[0] ?? ""), source.in_sync ? t("inSync") : t("copyAge", ageOf(source))];
+}
 
 function Ways({ of: g, close }: { of: Resource; close: () => void }) {
-	const all = useLoad<Row[]>(at`/etcpve/replicas`).data ?? [];
+	const sources = useLoad<Row[]>(at`/etcpve/nodes/${g.node}/recovery`, { vmid: textOf(g.vmid) });
 	const lacksQuorum = useQuorum().data?.quorate === 0;
-	const copies = all.filter((c) => Number(c.guest) === g.vmid && c.age !== undefined && onlineNodes().includes(textOf(c.node)));
-	const way = (name: string, about: string, act: () => unknown) => {
+	const way = (source: Row) => {
+		const [name, about] = describe(source);
 		const choose = () => {
 			close();
-			return act();
+			return recoverFrom(g, source);
 		};
 		return (
 			<div key={name} class="stack">
@@ -77,16 +103,14 @@ function Ways({ of: g, close }: { of: Resource; close: () => void }) {
 			</div>
 		);
 	};
+	const noWay = (source: Row) => !!source.reason && <p class="alert bad">{t("noRecoverySource", textOf(source.reason))}</p>;
 	return (
 		<Dialog title={`${nameOf(g)}: ${t("recover")}`} close={close}>
 			<div class="stack">
 				{lacksQuorum && <p class="alert bad">{t("recoveryNeedsQuorum")}</p>}
 				{!lacksQuorum && g.hastate && g.hastate !== "ignored" && <p class="alert warn">{t("recoveredByHA")}</p>}
-				{copies.map((c) =>
-					way(t("fromCopyOn", textOf(c.node)), c.in_sync ? t("inSync") : t("copyAge", span(Math.max(1, Number(c.age)))), () => activateCopy(c)),
-				)}
-				{way(t("fromSharedStorage"), t("fromSharedStorageHelp"), () => moveFile(g))}
-				{may("VM.Backup", g) && way(t("fromBackup"), t("fromBackupHelp"), () => go(...routeOf(g), "backups"))}
+				{sources.failure && <p class="alert bad">{sources.failure.message}</p>}
+				{sources.data?.map((source) => (source.source ? way(source) : noWay(source)))}
 			</div>
 		</Dialog>
 	);

@@ -26,29 +26,6 @@ func withLostNodes(t *testing.T) (*resttest.Tree, *resttest.Server) {
 	return tree, tree.Serve(Table(guests.Domain{Tree: tree.Mount, Node: "n1", Storages: catalog, Log: slog.New(slog.DiscardHandler)}, t.TempDir()))
 }
 
-func TestRecoveryAsksForANewCloudInitDrive(t *testing.T) {
-	tree, server := withLostNodes(t)
-	tree.Put("nodes/n2/qemu-server/200.conf", "ide2: local:200/vm-200-cloudinit.qcow2,media=cdrom\nscsi0: nas:200/vm-200-disk-0.raw\n")
-	tree.Put("nodes/n2/qemu-server/201.conf", "ide2: local:201/vm-201-cloudinit.qcow2,media=cdrom\nscsi0: local:201/vm-201-disk-0.raw\n")
-	tree.Put("nodes/n4/qemu-server/300.conf", "ide2: nas:300/vm-300-cloudinit.qcow2,media=cdrom\n")
-	tree.Put("nodes/n2/qemu-server/202.conf", "scsi0: nas:202/vm-202-disk-0.raw\nunused0: local:202/vm-202-disk-0.raw\n")
-	server.Want([][3]string{
-		{"POST /etcpve/nodes/n2/qemu/202/recover target=n1&fenced=1", `null}`, ""},
-		{"POST /etcpve/nodes/n2/qemu/200/recover target=n1&fenced=1", `null}`, ""},
-		{"POST /etcpve/nodes/n2/qemu/201/recover target=n1&fenced=1", `null,"message":"VM 201 has volumes that only node 'n2' can read (local:201/vm-201-disk-0.raw);`, ""},
-		{"POST /etcpve/nodes/n4/qemu/300/recover target=n1&fenced=1", `null}`, ""},
-	})
-	for vmid, want := range map[string]string{
-		"200": "ide2: local:cloudinit,format=qcow2\nscsi0: nas:200/vm-200-disk-0.raw\n",
-		"202": "scsi0: nas:202/vm-202-disk-0.raw\nunused0: local:202/vm-202-disk-0.raw\n",
-		"300": "ide2: nas:300/vm-300-cloudinit.qcow2,media=cdrom\n",
-	} {
-		if got := tree.Read("nodes/n1/qemu-server/" + vmid + ".conf"); got != want {
-			t.Errorf("VM %s: got %q, want %q", vmid, got, want)
-		}
-	}
-}
-
 func TestOnlyAGuestOfARemovedNodeIsDiscarded(t *testing.T) {
 	tree, server := withLostNodes(t)
 	tree.Put("nodes/n2/qemu-server/200.conf", "cores: 1\n")

@@ -1,0 +1,194 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"strings"
+	"time"
+
+	"etcpve/agents/guest/guestkit"
+	"etcpve/agents/guest/power"
+	"etcpve/agents/guest/verbs"
+	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/task"
+	"etcpve/agents/storage"
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/resources"
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
+)
+
+// Options say where the methods work.
+type Options struct {
+	Tree    pvefs.Tree // the cluster file system
+	Node    string     // the local node
+	Logs    string     // of its tasks
+	Catalog storage.Catalog
+
+	// Use calls another method with the rights of a caller.
+	Use func(ctx context.Context, verb, path string, c *method.Call) (any, error)
+}
+
+// Table returns the methods. A recovery needs Sys.Console, as commands to HA do, because a wrong claim that
+// the node is off lets the guest run twice.
+func Table(o Options) []method.Method {
+	storageKey := schema.Named("pve-storage-id").Help("The storage for the disks of a backup. The default is the one that each disk was on.")
+	all := []method.Method{{At: "GET /etcpve/nodes/{node}/recovery", Text: "List the sources from which the guests of a dead node can be recovered, the best of each guest first.",
+		Needs: method.On("/", "Sys.Console"), Do: o.list, Columns: "vmid name running source age target reason", Keys: schema.Keys{
+			"vmid":    schema.Named("pve-vmid-list").Help("List only these guests."),
+			"target":  method.Node().Help("Consider only this node."),
+			"storage": storageKey,
+		}}}
+	for _, kind := range []layout.Kind{layout.QEMU, layout.LXC} {
+		all = append(all, method.Method{At: "POST /etcpve/nodes/{node}/" + string(kind) + "/{vmid}/recover",
+			Text:  "Give a guest whose node is switched off to another node, and start it there if it was running.",
+			Needs: append(method.On("/vms/{vmid}", "VM.Migrate"), method.On("/", "Sys.Console")...),
+			Do:    func(ctx context.Context, c *method.Call) (any, error) { return o.recoverGuest(ctx, c, kind) },
+			Keys: schema.Keys{
+				"target":  method.Node().Must().Help("The node that gets the guest."),
+				"fenced":  schema.Bool().Else(0).Help("Confirm that the guest's node, which is offline, is switched off."),
+				"source":  schema.Choice(FromShared, FromCopy, FromBackup).Else(FromShared).Help("Where the guest's data comes from: shared storage, the target's replicated copy, or a backup."),
+				"archive": schema.Named("pve-volume-id").Help("The backup to restore. Only root may do that."),
+				"storage": storageKey,
+			}})
+	}
+	return method.Table(schema.Keys{"vmid": method.VMID().Must()}, all...)
+}
+
+func (o Options) list(ctx context.Context, c *method.Call) (any, error) {
+	node := c.Values["node"]
+	if err := o.checkSilent(ctx, node); err != nil {
+		return nil, err
+	}
+	s, err := o.newSurvey()
+	if err != nil {
+		return nil, err
+	}
+	var only []uint32
+	for _, text := range schema.SplitList(c.Values["vmid"]) {
+		vmid, _ := layout.ParseVMID(text) // its rule has checked it
+		only = append(only, vmid)
+	}
+	guests, err := s.guestsOf(ctx, node, only)
+	if err != nil {
+		return nil, err
+	}
+	for _, err := range s.unreadable {
+		c.Warnf("warning: there may be newer backups: %s", err)
+	}
+	rows := []method.Record{}
+	for _, g := range plan(withChoices(guests, c.Values["target"], c.Values["storage"]), s.nodes) {
+		if c.Can(fmt.Sprint("/vms/", g.VMID), "VM.Audit", "VM.Migrate") {
+			rows = append(rows, rowsOf(g)...)
+		}
+	}
+	return rows, nil
+}
+
+// rowsOf returns a row for each source of a guest, or one without a source.
+func rowsOf(g stranded) (rows []method.Record) {
+	newRow := func(reason string) method.Record {
+		row := method.Record{"vmid": int64(g.VMID), "type": string(g.Kind), "running": method.Flag(g.WasRunning), "ha": method.Flag(g.IsManaged)}
+		row.Put("name", g.Name)
+		row.Put("reason", reason)
+		return row
+	}
+	for _, s := range g.Sources {
+		row := newRow(s.Obstacle)
+		row["source"], row["nodes"] = s.Kind, s.Nodes
+		row.Put("target", s.Target)
+		row.Put("archive", s.Archive)
+		row.Put("lacks", strings.Join(s.Lacks, ", "))
+		if s.InSync {
+			row["in_sync"] = 1
+		} else if s.Kind != FromShared {
+			row["time"], row["age"] = s.Time, max(time.Now().Unix()-s.Time, 0)
+		}
+		rows = append(rows, row)
+	}
+	if rows == nil {
+		return []method.Record{newRow(g.Problem)}
+	}
+	return rows
+}
+
+// A request asks for the recovery of one guest.
+type request struct {
+	*method.Call
+	guest  layout.Guest
+	config *guest.Config
+	target string
+}
+
+func (r request) name() string {
+	return fmt.Sprintf("%s %d", guestkit.Noun(r.guest.Kind), r.guest.VMID)
+}
+
+// recoverGuest answers with the UPID of a task, unless it needs none or the caller waits.
+func (o Options) recoverGuest(ctx context.Context, c *method.Call, kind layout.Kind) (any, error) {
+	vmid, _ := layout.ParseVMID(c.Values["vmid"]) // its rule has checked it
+	r := request{Call: c, guest: layout.Guest{VMID: vmid, Node: c.Values["node"], Kind: kind}, target: c.Values["target"]}
+	v := view.Of(o.Tree)
+	var err error
+	if r.config, _, err = v.Guest(r.guest); errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("node '%s' has no %s", r.guest.Node, r.name())
+	}
+	members, e1 := v.Members()
+	services, e2 := v.HA()
+	if err := cmp.Or(err, e1, e2, o.checkSilent(ctx, r.guest.Node)); err != nil {
+		return nil, err
+	}
+	if !members.Nodes[r.target].Online {
+		return nil, method.BadParameter(map[string]string{"target": fmt.Sprintf("node '%s' is not online", r.target)})
+	}
+	if _, isMember := members.Nodes[r.guest.Node]; isMember && !c.Bool("fenced") {
+		return nil, fmt.Errorf("node '%s' is offline and may still run the guest; switch it off, and confirm that with --fenced", r.guest.Node)
+	}
+	if c.Has("archive") != (c.Values["source"] == FromBackup) {
+		return nil, method.BadParameter(map[string]string{"archive": "the source 'backup' needs this parameter, and no other source takes it"})
+	}
+	switch {
+	case c.Values["source"] == FromCopy: // that task also serves a guest for which HA finds no copy that is new enough
+		return o.activateCopy(ctx, r)
+	case services.Managed(resources.ID(kind, vmid)):
+		return nil, fmt.Errorf("HA manages %s, and recovers it once node '%s' is fenced", r.name(), r.guest.Node)
+	case c.Values["source"] == FromBackup:
+		return o.restoreBackup(ctx, r)
+	}
+	return nil, o.moveFile(ctx, r)
+}
+
+func (o Options) activateCopy(ctx context.Context, r request) (any, error) {
+	call := *r.Call
+	call.Values, call.Lists, call.Given = schema.Values{"fenced": "1"}, nil, nil
+	return o.Use(ctx, http.MethodPost, fmt.Sprintf("/etcpve/nodes/%s/replication/%d/activate", r.target, r.guest.VMID), &call)
+}
+
+// restoreBackup is for root alone, because only the target could tell which settings the backup has.
+func (o Options) restoreBackup(ctx context.Context, r request) (any, error) {
+	if !r.Root() {
+		return nil, method.Forbid(errors.New("only root@pam can recover a guest from a backup; restore the backup to another VMID instead"))
+	}
+	params := map[string]string{"archive": r.Values["archive"], "force": "1", verbs.RecoversFromKey: r.guest.Node}
+	if r.guest.Kind == layout.LXC {
+		params["ostemplate"], params["restore"] = params["archive"], "1"
+		delete(params, "archive")
+	}
+	if r.Has("storage") {
+		params["storage"] = r.Values["storage"]
+	}
+	if power.IsOn(o.Tree, r.guest.VMID) {
+		params["start"] = "1"
+	}
+	asking := task.Asking{Tree: o.Tree, Node: r.target, Line: r.Line}
+	if r.target == o.Node {
+		asking.LogDir = o.Logs
+	}
+	return asking.Answer(ctx, task.Request{Type: guestkit.TaskType(r.guest.Kind, "restore"), ID: fmt.Sprint(r.guest.VMID), User: r.Caller.String(), Params: params})
+}
