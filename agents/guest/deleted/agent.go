@@ -17,6 +17,7 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/task"
 	"etcpve/cfs/format/members"
+	"etcpve/cfs/format/rules/attachment"
 	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
@@ -62,6 +63,10 @@ type Desired struct {
 	Awaits  map[string]bool // by name: entries of a moved guest that can still be renumbered
 	IsBack  map[string]bool // by name: entries of the guest that has the VMID
 	Stale   bool            // its directory has nothing of use
+
+	// AwaitsCopy says that a guest with a copy on this node is being deleted. If it is
+	// destroyed, the copy gets an entry here, and a new file in the directory of a VMID wakes no agent.
+	AwaitsCopy bool
 }
 
 // Observed is the time, and for usageKey the trash as a whole.
@@ -87,6 +92,9 @@ func (a *Agent) Desired(v *view.View, key string) (d Desired, err error) {
 	if d.Stale = bin.IsStale(d.VMID) && a.answersFor(v, "", m); len(all) == 0 {
 		return d, nil
 	}
+	d.AwaitsCopy = slices.ContainsFunc(all, func(e trash.Entry) bool {
+		return isUnsettled(e) && slices.ContainsFunc(e.Copies, func(c attachment.Copy) bool { return c.Node == a.Node })
+	})
 	d.Entries = slices.DeleteFunc(all, func(e trash.Entry) bool { return !a.answersFor(v, e.Node, m) })
 	if d.Days, err = bin.Days(); err != nil || !slices.ContainsFunc(d.Entries, isUnsettled) {
 		return d, err
@@ -235,10 +243,16 @@ func (a *Agent) storeUnlessRenumbered(bin trash.Bin, e trash.Entry) error {
 	return bin.Store(e)
 }
 
+// copyPoll is how often a node looks for the entry of its copy; see Desired.AwaitsCopy.
+const copyPoll = 2 * time.Second
+
 // Report asks for the next run when an entry is due, and publishes the usage.
 func (a *Agent) Report(key string, d Desired, o Observed, _ error) (r reconcile.Report) {
 	if key == usageKey {
 		return o.Usage.report()
+	}
+	if d.AwaitsCopy {
+		r.Again = copyPoll
 	}
 	for _, e := range d.Entries {
 		due, isDue := e.Expires(d.Days)
