@@ -153,7 +153,7 @@ func (r *reader) entry() (e status.LogEntry) {
 type answer struct {
 	values  []status.Value
 	entries []status.LogEntry
-	upTo    status.Position // see status.Changes
+	upTo    status.Position // see status.Delta
 	hasMore bool            // later changes did not fit
 }
 

@@ -121,7 +121,7 @@ func (s *Spreader) fetch(ctx context.Context, g Gossip, from source) error {
 	hasNews := len(s.log.Merge(a.entries)) > 0
 	if s.isAccepted(from.node) {
 		values := slices.DeleteFunc(a.values, func(v status.Value) bool { return v.Node != from.node })
-		hasNews = s.store.Apply(status.Changes{Node: from.node, From: position, To: a.upTo, Values: values}) || hasNews
+		hasNews = s.store.Apply(status.Delta{Node: from.node, From: position, To: a.upTo, Values: values}) || hasNews
 	}
 	if hasNews {
 		s.announce(g, from.node, a.upTo)
@@ -155,15 +155,15 @@ func (s *Spreader) Answer(request []byte) ([]byte, error) {
 }
 
 // firstPage returns the oldest changes that fit into one answer.
-func firstPage(c status.Changes) answer {
+func firstPage(d status.Delta) answer {
 	size := 0
-	for i, v := range c.Values {
+	for i, v := range d.Values {
 		if size += len(v.Node) + len(v.Key) + len(v.Data) + valueOverhead; size > maxAnswer {
-			c.To.Counter = min(c.To.Counter, v.Counter-1)
-			return answer{values: c.Values[:i], upTo: c.To, hasMore: true}
+			d.To.Counter = min(d.To.Counter, v.Counter-1)
+			return answer{values: d.Values[:i], upTo: d.To, hasMore: true}
 		}
 	}
-	return answer{values: c.Values, upTo: c.To}
+	return answer{values: d.Values, upTo: d.To}
 }
 
 func bucketSums(entries []status.LogEntry) (sums [logBuckets]uint64) {

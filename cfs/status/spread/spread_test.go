@@ -184,7 +184,7 @@ func FuzzMessages(f *testing.F) {
 			t.Error(err)
 		}
 		if a, err := decodeAnswer(body); err == nil {
-			n.store.Apply(status.Changes{Node: "a", To: a.upTo, Values: a.values})
+			n.store.Apply(status.Delta{Node: "a", To: a.upTo, Values: a.values})
 			n.log.Merge(a.entries)
 		}
 	})

@@ -16,8 +16,8 @@ type Position struct {
 // Includes reports whether a store at p has all that position o promises.
 func (p Position) Includes(o Position) bool { return p.Run == o.Run && p.Counter >= o.Counter }
 
-// Changes are the values of one node that a store at From lacks to reach To.
-type Changes struct {
+// A Delta has the values of one node that a store at From lacks to reach To.
+type Delta struct {
 	Node     string
 	From, To Position
 	Values   []Value // oldest first, taken-back ones included
@@ -56,33 +56,33 @@ func (s *Store) position(node string) Position {
 }
 
 // Since returns what this store has of a node beyond a position. For one of another run, that is everything.
-func (s *Store) Since(node string, from Position) Changes {
+func (s *Store) Since(node string, from Position) Delta {
 	now := s.now().Unix()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c := Changes{Node: node, From: from, To: s.position(node)}
+	d := Delta{Node: node, From: from, To: s.position(node)}
 	if s.owners[node] == nil {
-		return c
+		return d
 	}
 	for t, counter := range s.owners[node].counters {
-		if from.Includes(Position{c.To.Run, counter}) {
+		if from.Includes(Position{d.To.Run, counter}) {
 			continue
 		}
 		if v, _ := s.get(t, node); v.Expires >= now {
-			c.Values = append(c.Values, v)
+			d.Values = append(d.Values, v)
 		}
 	}
-	slices.SortFunc(c.Values, func(a, b Value) int { return cmp.Compare(a.Counter, b.Counter) })
-	return c
+	slices.SortFunc(d.Values, func(a, b Value) int { return cmp.Compare(a.Counter, b.Counter) })
+	return d
 }
 
 // Apply merges what Since has returned on another node, and reports whether any value was news. The
 // position advances only if it is still the one that was asked about: the node may have been dropped meanwhile.
-func (s *Store) Apply(c Changes) (hasNews bool) {
+func (s *Store) Apply(d Delta) (hasNews bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if o := s.ownerOf(c.Node); o.position == c.From && c.To.Run != 0 && !o.position.Includes(c.To) {
-		o.position = c.To
+	if o := s.ownerOf(d.Node); o.position == d.From && d.To.Run != 0 && !o.position.Includes(d.To) {
+		o.position = d.To
 	}
-	return len(s.merge(c.Values)) > 0
+	return len(s.merge(d.Values)) > 0
 }
