@@ -126,7 +126,7 @@ func TestChecks(t *testing.T) {
 		{"guests", files{vm: "state: applied\nguest: io-error\naccel: tcg (no KVM)\nwarning: kvm: the VM is emulated, which is very slow: no KVM\n"}, []string{"guest-emulated/100", "guest-io-error/100"}},
 		{"guests", files{vm: "state: applied\nguest: paused\naccel: tcg (no KVM)\n", ".vmlabels": "100 lock backup\n"}, []string{"guest-crashed/100?", "guest-emulated/100?", "guest-io-error/100?"}},
 		{"guests", files{vm: "state: applied\nguest: stopped\n", ".vmlabels": "100 lock migrate\n", "priv/inventory/100": `{"serial":1}`}, nil},
-		{"guests", files{vm: "state: applied\nguest: stopped\n", ".vmlabels": "100 lock migrate\n", "priv/inventory/100": `{"serial":1,"may-run-elsewhere":true}`}, []string{"file-warning/100/remote-migration"}},
+		{"guests", files{vm: "state: applied\nguest: stopped\n", ".vmlabels": "100 lock migrate\n", "priv/inventory/100": `{"serial":1,"may-run-elsewhere":true}`}, []string{"guest-kept-off/100"}},
 		{"guests", files{vm: "state: unknown\nguest: crashed\n"}, []string{"guest-crashed/100?", "guest-emulated/100?", "guest-io-error/100?"}},
 		{"storages", files{".rrd": samples, ".status/nodes/n1/storage.cfg": "state: applied\nstorage thin: active\nstorage tank: active\n"},
 			[]string{"storage-full/n1/tank?", "storage-full/n1/thin 95", "storage-inactive/n1/tank"}},

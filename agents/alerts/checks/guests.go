@@ -69,7 +69,7 @@ func (c *guestCheck) unconfirmedMigration(s *Snapshot, g layout.Guest) []problem
 	if s.Labels[g.VMID].Lock != guestkit.LockMigrate {
 		return nil
 	}
-	p := problem.Problem{Condition: problem.FileWarning, Node: g.Node, VMID: g.VMID, Object: "remote-migration"}
+	p := problem.Problem{Condition: problem.GuestKeptOff, Node: g.Node, VMID: g.VMID}
 	record, err := inventory.Load(c.Tree, g.VMID)
 	if err != nil {
 		return []problem.Finding{unknown(p)}

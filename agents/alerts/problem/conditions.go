@@ -47,6 +47,7 @@ const (
 	GuestCrashed        = "guest-crashed"
 	GuestEmulated       = "guest-emulated"
 	GuestIOError        = "guest-io-error"
+	GuestKeptOff        = "guest-kept-off"
 	GuestWithoutFile    = "guest-without-file"
 	HAError             = "ha-error"
 	HAGuestDown         = "ha-guest-down"
@@ -145,6 +146,9 @@ var Conditions = map[string]Condition{
 	GuestIOError: {Severity: Error, Action: Notify,
 		Meaning: "A VM is paused by an I/O error, which is usually a full storage.",
 		Advice:  "Free space on its storage or repair it, then run on node {node}: qm resume {vmid}"},
+	GuestKeptOff: {Severity: Error, Action: Notify,
+		Meaning: "A migration to another cluster has ended without an answer, so the guest may run there, and is stopped and locked here.",
+		Advice:  "If it runs in the other cluster, destroy it here. Otherwise unlock and start it."},
 	GuestWithoutFile: {Severity: Error, Action: Notify, Duration: 60,
 		Meaning: "A guest runs, but its configuration file is gone.",
 		Advice:  "Bring the file back (see etcpve-trash(5)), or stop the guest on node {node}."},
