@@ -21,12 +21,15 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"etcpve/cfs/cluster/home"
 	"etcpve/cfs/command"
 	"etcpve/cfs/consensus"
 	"etcpve/cfs/consensus/voters"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/join"
+	"etcpve/cfs/join/arrival"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/membership"
 	"etcpve/cfs/peer"
@@ -76,6 +79,7 @@ type Config struct {
 	Password func(ctx context.Context, password string) error // says whether it is that of root here
 	Restart  Restart
 	Tree     *tree.Tree
+	History  arrival.History // of the tree's files
 	Store    *status.Store
 	Log      *status.Log
 	Now      func() time.Time
@@ -96,6 +100,7 @@ type Cluster struct {
 	pieces     pieces
 	joins      joinQueue
 	joinKey    func() (crypto.Signer, error) // the same for each attempt to join
+	gate       saveGate
 	large      chan transfer
 	edited     chan struct{}                                         // the definition in the tree may have changed
 	rekeyed    chan struct{}                                         // layout.GossipKey may have changed
@@ -128,6 +133,7 @@ func New(config Config) (*Cluster, error) {
 		seen:  newPresence(config.Now),
 		relay: newRelay(),
 		joins: newJoinQueue(), joinKey: sync.OnceValues(newJoinKey),
+		gate:    saveGate{slots: semaphore.NewWeighted(allSlots)},
 		pieces:  pieces{parts: map[string][]byte{}},
 		large:   make(chan transfer, 8),
 		edited:  make(chan struct{}, 1),

@@ -103,6 +103,7 @@ func (m *machine) start() {
 	must(err)
 	m.store = status.New(m.name, time.Now)
 	m.cluster, err = New(Config{Node: m.name, ID: id, Home: m.home(), Port: port, Timing: membership.LAN(), Tree: m.tree,
+		History:  func(string, int) [][]byte { return nil },
 		Fresh:    joined && m.db.Recovered().Base == 0,
 		Restart:  Restart{Empty: func() { m.recalled.Store(true) }},
 		Password: func(context.Context, string) error { return nil },
@@ -403,8 +404,10 @@ func TestRefusalsAtTheDoor(t *testing.T) {
 		}
 	}
 	b.save("nodes/n2/lxc/100.conf", "hostname: h\n")
-	if err := b.cluster.Join(t.Context(), Entry{Information: good}); err == nil || !strings.Contains(err.Error(), "has guests") {
-		t.Errorf("a node with guests: %v", err)
+	a.mkdir("firewall")
+	a.save("firewall/100.fw", "[OPTIONS]\n")
+	if err := b.cluster.Join(t.Context(), Entry{Information: good, Addresses: []netip.Addr{b.ip}}); err == nil || !strings.Contains(err.Error(), "VMID 100 is in use") {
+		t.Errorf("a node with a guest whose VMID is in use: %v", err)
 	}
 	if d := a.cluster.Definition(); len(d.Nodes) != 1 {
 		t.Errorf("definition %+v", d)

@@ -52,11 +52,11 @@ func (e enrolment) FormerSecrets() (secrets [][]byte) {
 }
 
 // Enroll implements join.Cluster.
-func (e enrolment) Enroll(ctx context.Context, r join.Request) (id uint32, definition []byte, err error) {
+func (e enrolment) Enroll(ctx context.Context, r join.Request) (w join.Welcome, err error) {
 	n := corosync.Node{Name: r.Node, ID: r.NodeID, Votes: 1, Addresses: links(r.Addresses), Witness: r.Witness}
 	if !r.Witness {
 		if n.Addresses, err = linksIn(e.Definition(), r.Addresses); err != nil {
-			return 0, nil, err
+			return w, err
 		}
 	}
 	if len(r.PublicKey) > 0 { // none with addnode
@@ -67,20 +67,36 @@ func (e enrolment) Enroll(ctx context.Context, r join.Request) (id uint32, defin
 	} else if old, known := e.Definition().Node(r.Node); known {
 		n.Votes = old.Votes // as addnode was told
 	}
-	if n.Key == "" { // it is not on its way
-		return e.enter(ctx, n, r.Force)
+	enter := func(ctx context.Context) (err error) {
+		w.NodeID, w.Definition, err = e.enter(ctx, n, r.Force)
+		return err
 	}
-	if err := errors.Join(checkReadsLog(r), e.checkGuests(r)); err != nil {
-		return 0, nil, err
+	if n.Key == "" { // it is not on its way
+		err = enter(ctx)
+		return w, err
+	}
+	if err := checkReadsLog(r); err != nil {
+		return w, err
+	}
+	if r.Offer != nil {
+		j, err := e.prepareArrival(ctx, r)
+		if err != nil {
+			return w, err
+		}
+		enter = func(ctx context.Context) (err error) {
+			w, err = e.enterWithGuests(ctx, n, j, r)
+			return err
+		}
+	} else if err := e.checkGuests(r); err != nil {
+		return w, err
 	}
 	if old, known := e.Definition().Node(n.Name); known && old.Key == n.Key { // it has had its turn
-		return e.enter(ctx, n, r.Force)
+		err = enter(ctx)
+	} else {
+		err = e.inTurn(ctx, n.Name, func() error { return enter(context.WithoutCancel(ctx)) }) // a save has its own timeout
 	}
-	err = e.inTurn(ctx, n.Name, func() (err error) {
-		id, definition, err = e.enter(context.WithoutCancel(ctx), n, r.Force) // a save has its own timeout
-		return err
-	})
-	return id, definition, err
+	w.Index = e.config.Tree.Index()
+	return w, err
 }
 
 // checkReadsLog refuses a new node that would stop at a batch in the log, perhaps after it has got a vote.
@@ -98,34 +114,37 @@ var errUnchanged = errors.New("the definition needs no change")
 // the same name that does not answer: a node that lost its disk, or one that
 // addnode has prepared. A node that asks again with the same key has missed the answer.
 func (c *Cluster) enter(ctx context.Context, n corosync.Node, force bool) (id uint32, definition []byte, err error) {
-	definition, err = c.edit(ctx, func(root *corosync.Section, d corosync.Definition) error {
-		old, known := d.Node(n.Name)
-		switch {
-		case known && n.Key != "" && n.Key == old.Key && maps.Equal(n.Addresses, old.Addresses):
-			n.ID = old.ID
-			return errUnchanged
-		case known && force && slices.Contains(c.Alive(), n.Name):
-			return fmt.Errorf("node %s is already a member and is online: run 'pvecm status' on it to see why it does not take part", n.Name)
-		case known && force && n.ID != 0 && n.ID != old.ID:
-			return fmt.Errorf("node %s: its nodeid %d cannot be changed to %d", n.Name, old.ID, n.ID)
-		case known && force:
-			n.ID = old.ID
-			d.Nodes = slices.DeleteFunc(slices.Clone(d.Nodes), func(o corosync.Node) bool { return o.ID == old.ID })
-		}
-		if err := admissible(d, c.highest(), &n); err != nil {
-			return err
-		}
-		if err := checkLoopback(d, corosync.Definition{Nodes: []corosync.Node{n}, Links: slices.Sorted(maps.Keys(n.Addresses))}); err != nil {
-			return err
-		}
-		if n.Witness {
-			root.SetWitness(n)
-		} else {
-			root.Add(n)
-		}
-		return c.verify(root, n.Name)
-	})
+	definition, err = c.edit(ctx, func(root *corosync.Section, d corosync.Definition) error { return c.admit(root, d, &n, force) })
 	return n.ID, definition, err
+}
+
+// admit is the edit of enter. It gives the node its id.
+func (c *Cluster) admit(root *corosync.Section, d corosync.Definition, n *corosync.Node, force bool) error {
+	old, known := d.Node(n.Name)
+	switch {
+	case known && n.Key != "" && n.Key == old.Key && maps.Equal(n.Addresses, old.Addresses):
+		n.ID = old.ID
+		return errUnchanged
+	case known && force && slices.Contains(c.Alive(), n.Name):
+		return fmt.Errorf("node %s is already a member and is online: run 'pvecm status' on it to see why it does not take part", n.Name)
+	case known && force && n.ID != 0 && n.ID != old.ID:
+		return fmt.Errorf("node %s: its nodeid %d cannot be changed to %d", n.Name, old.ID, n.ID)
+	case known && force:
+		n.ID = old.ID
+		d.Nodes = slices.DeleteFunc(slices.Clone(d.Nodes), func(o corosync.Node) bool { return o.ID == old.ID })
+	}
+	if err := admissible(d, c.highest(), n); err != nil {
+		return err
+	}
+	if err := checkLoopback(d, corosync.Definition{Nodes: []corosync.Node{*n}, Links: slices.Sorted(maps.Keys(n.Addresses))}); err != nil {
+		return err
+	}
+	if n.Witness {
+		root.SetWitness(*n)
+	} else {
+		root.Add(*n)
+	}
+	return c.verify(root, n.Name)
 }
 
 // verify refuses a definition with a new node that would not be one to save: a node that
@@ -149,8 +168,8 @@ func (c *Cluster) Prepare(ctx context.Context, r join.Request) (id uint32, err e
 	if err := r.Check(); err != nil {
 		return 0, err
 	}
-	id, _, err = enrolment{c}.Enroll(ctx, r)
-	return id, err
+	w, err := enrolment{c}.Enroll(ctx, r)
+	return w.NodeID, err
 }
 
 // highest returns the highest id in the group, which may still have a node that
@@ -252,9 +271,8 @@ func (c *Cluster) edit(ctx context.Context, change func(*corosync.Section, coros
 
 // put writes one file of the tree in the name of this node.
 func (c *Cluster) put(ctx context.Context, w *command.Command) error {
-	w.Op, w.Node, w.Writer, w.Time = command.Write, c.config.Node, c.config.ID, c.config.Now().Unix()
-	result, err := c.order.Propose(ctx, w)
-	if err = errors.Join(err, result.Err); err != nil {
+	w.Op = command.Write
+	if err := c.commit(ctx, w); err != nil {
 		return fmt.Errorf("%s: %w", w.Path, err)
 	}
 	return nil

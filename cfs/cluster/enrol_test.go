@@ -15,7 +15,7 @@ func TestANodeThatCannotReadBatchesIsNotEnrolled(t *testing.T) {
 	a.found()
 	for _, format := range []int{0, 1} {
 		r := join.Request{Node: "n2", Addresses: []netip.Addr{a.ip.Next()}, PublicKey: []byte("key"), LogFormat: format}
-		if _, _, err := (enrolment{a.cluster}).Enroll(t.Context(), r); err == nil || !strings.Contains(err.Error(), "upgrade it before it joins") {
+		if _, err := (enrolment{a.cluster}).Enroll(t.Context(), r); err == nil || !strings.Contains(err.Error(), "upgrade it before it joins") {
 			t.Errorf("log format %d: got %v, want the node refused", format, err)
 		}
 	}

@@ -14,8 +14,8 @@ import (
 	"etcpve/cfs/status"
 )
 
-// A node gives up its tree when it joins, but its guests keep running. Its agent would take each of
-// them for the cluster's guest with that VMID, and migrate it into that guest's place.
+// A guest whose file stays behind when its node joins keeps running. The node's agent would take
+// it for the cluster's guest with that VMID, and migrate it into that guest's place.
 
 // runningGuests returns the identities of the guests that run on this node, by VMID. A guest's status
 // overrides its holder record, because that record cannot be updated without quorum.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"time"
@@ -47,14 +48,15 @@ func (c *Cluster) Verbs() map[string]control.Verb {
 		"status":  verb(func(context.Context, any) (any, error) { return c.Report(), nil }),
 		"recheck": verb(func(ctx context.Context, _ any) (any, error) { return nil, c.recheckMembership(ctx) }),
 		"join": verb(func(ctx context.Context, e Entry) (any, error) {
-			switch err := c.Join(ctx, e); {
+			result, err := c.joinWithResult(ctx, e)
+			switch {
 			case errors.Is(err, peer.ErrNoAnswer):
 				return JoinResult{Unanswered: err.Error()}, nil
 			case err != nil:
 				return nil, err
 			}
 			restart.Empty()
-			return JoinResult{}, nil
+			return result, nil
 		}),
 		"rejoin": verb(func(ctx context.Context, _ any) (any, error) {
 			dir, err := c.Rejoin(ctx)
@@ -122,13 +124,17 @@ type Entry struct {
 	Addresses   []netip.Addr     `json:"addresses"`   // of this node, one for each link; none: the one that reaches the member
 	NodeID      uint32           `json:"nodeid"`
 	Votes       *uint32          `json:"votes"`
-	Force       bool             `json:"force"` // even with guests, or as a node that is in the definition already
+	Force       bool             `json:"force"` // even out of a cluster, or as a node that is in the definition already
 }
 
 // A JoinResult is the outcome of an attempt to join that was not refused.
 type JoinResult struct {
 	// Unanswered says why the attempt has to be repeated. It is empty if the node has joined.
 	Unanswered string `json:"unanswered,omitempty"`
+
+	Guests     []uint32 `json:"guests,omitempty"`      // the VMIDs that have come along
+	LeftBehind []string `json:"left_behind,omitempty"` // describes what has not
+	Backups    string   `json:"backups,omitempty"`     // the directory that gets the old database
 }
 
 func newJoinKey() (crypto.Signer, error) {
@@ -139,6 +145,11 @@ func newJoinKey() (crypto.Signer, error) {
 // Join enters a cluster: this node becomes known to it and keeps what it was
 // given, but still has its own tree.
 func (c *Cluster) Join(ctx context.Context, e Entry) error {
+	_, err := c.joinWithResult(ctx, e)
+	return err
+}
+
+func (c *Cluster) joinWithResult(ctx context.Context, e Entry) (JoinResult, error) {
 	address := net.JoinHostPort(e.Information.Address, strconv.Itoa(int(e.Information.Port)))
 	contact := func(ctx context.Context, body []byte) ([]byte, error) {
 		return peer.Contact(ctx, address, e.Information.Fingerprint, body)
@@ -147,43 +158,41 @@ func (c *Cluster) Join(ctx context.Context, e Entry) error {
 	if mayReturn := e.Information.Cluster == "" && len(c.Definition().Nodes) > 0; refusal != nil && mayReturn {
 		name, err := join.AskName(ctx, e.Password, contact)
 		if err != nil {
-			return fmt.Errorf("%w; cannot tell whether %s is a member of the same cluster: %v", refusal, e.Information.Address, err)
+			return JoinResult{}, fmt.Errorf("%w; cannot tell whether %s is a member of the same cluster: %v", refusal, e.Information.Address, err)
 		}
 		e.Information.Cluster = name
 		refusal = c.mayJoin(e)
 	}
 	if refusal != nil {
-		return refusal
+		return JoinResult{}, refusal
 	}
 	if i := slices.IndexFunc(e.Addresses, func(a netip.Addr) bool { return !isLocal(a) }); i >= 0 {
 		if !e.Force || !slices.ContainsFunc(e.Addresses, isLocal) { // one link is enough to take part
-			return fmt.Errorf("link%d: this node does not have the address %s", i, e.Addresses[i])
+			return JoinResult{}, fmt.Errorf("link%d: this node does not have the address %s", i, e.Addresses[i])
 		}
 	}
 	if len(e.Addresses) == 0 {
 		own, err := ownAddress(ctx, address)
 		if err != nil {
-			return err
+			return JoinResult{}, err
 		}
 		e.Addresses = []netip.Addr{own}
 	}
 	request := join.Request{
 		Node: c.config.Node, Addresses: e.Addresses, Port: c.config.Port, NodeID: e.NodeID, Votes: e.Votes,
 		Token: e.Information.Token, Password: e.Password, Force: e.Force, Witness: c.config.Witness,
-		Running: c.runningGuests(),
 	}
-	private, err := c.joinKey()
-	if err != nil {
-		return err
+	ask := c.ask
+	if _, guests := c.config.Tree.Guests(); len(guests) > 0 && c.ownsTree() && !c.config.Witness {
+		ask = c.askWithGuests
 	}
-	w, key, err := join.Ask(ctx, request, private, contact, c.config.Now())
-	if err != nil {
-		return err
-	}
-	if _, err := define(w.Definition); err != nil {
-		return errors.Join(errors.New("the cluster's configuration (corosync.conf) is not usable"), err)
-	}
-	return c.config.Home.Settle(w, key)
+	w, err := ask(ctx, request, contact)
+	return JoinResult{Guests: w.Guests, LeftBehind: w.LeftBehind, Backups: BackupDir(filepath.Dir(string(c.config.Home)))}, err
+}
+
+// BackupDir returns where old databases are kept, given the directory of the database.
+func BackupDir(dir string) string {
+	return filepath.Join(dir, "backup")
 }
 
 // mayJoin says why this node may not give up its tree for that of a cluster. A
@@ -191,7 +200,7 @@ func (c *Cluster) Join(ctx context.Context, e Entry) error {
 // has no quorum may ask: the cluster refuses a node that is a member still. One that
 // has quorum may leave it, when forced, for that of a survivor of the same cluster, or as
 // the only node of its own.
-// Guests of its own would be lost, unless the cluster is the one that has them too.
+// The guests of a tree that other nodes have too cannot come along, because they may run there.
 func (c *Cluster) mayJoin(e Entry) error {
 	d := c.Definition()
 	same := len(d.Nodes) > 0 && d.Cluster == e.Information.Cluster
@@ -202,11 +211,12 @@ func (c *Cluster) mayJoin(e Entry) error {
 	if len(d.Nodes) > 0 && c.order.Status().Quorate && !((same || only) && e.Force) {
 		return fmt.Errorf("this node is already in cluster %s%s", d.Cluster, map[bool]string{true: ": it is the only node of that cluster, so --force lets it leave"}[only])
 	}
-	if same || c.config.Witness {
+	if same || c.config.Witness || c.ownsTree() {
 		return nil
 	}
 	if _, guests := c.config.Tree.Guests(); len(guests) > 0 && !e.Force {
-		return fmt.Errorf("this node has guests (%d, the first is %d): their VMIDs may already be in use in the cluster", len(guests), guests[0].VMID)
+		return fmt.Errorf("this node has guests (%d, the first is %d) in the files of a cluster with other nodes: to bring its own along, "+
+			"first leave that cluster with 'pvecm create NAME'; with --force, it joins without their files", len(guests), guests[0].VMID)
 	}
 	return nil
 }

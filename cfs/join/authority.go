@@ -70,7 +70,7 @@ func LoadAuthority(certPEM, keyPEM []byte) (*Authority, error) {
 	if err != nil {
 		return nil, fmt.Errorf("pve-root-ca.pem: %w", err)
 	}
-	key, err := parseKey(keyPEM)
+	key, err := ParseKey(keyPEM)
 	if err != nil {
 		return nil, fmt.Errorf("pve-root-ca.key: %w", err)
 	}
@@ -271,8 +271,8 @@ func keyPEM(key crypto.Signer) ([]byte, error) {
 	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), nil
 }
 
-// parseKey reads a private key in any of the forms that openssl writes.
-func parseKey(text []byte) (crypto.Signer, error) {
+// ParseKey reads a private key in any of the forms that openssl writes.
+func ParseKey(text []byte) (crypto.Signer, error) {
 	block, _ := pem.Decode(text)
 	if block == nil {
 		return nil, errors.New("no PEM-encoded key found")

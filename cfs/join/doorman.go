@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"regexp"
+	"strings"
 	"time"
 
 	"etcpve/cfs/command"
@@ -39,6 +40,8 @@ type Request struct {
 	LogFormat int          `json:"log_format,omitempty"` // the newest format of commands that it reads; 0 means 1
 	// Running has the identities of the guests that run on it, by VMID; "" for one that has none.
 	Running map[uint32]string `json:"running,omitempty"`
+	// Offer has its files if it brings guests along; see package arrival.
+	Offer []byte `json:"offer,omitempty"`
 }
 
 // A Welcome is what the new node gets: everything it needs to listen to the
@@ -49,6 +52,10 @@ type Welcome struct {
 	Authority   []byte `json:"authority"`   // pve-root-ca.pem
 	Certificate []byte `json:"certificate"` // of the new node
 	GossipKey   []byte `json:"gossip_key"`
+
+	Index      uint64   `json:"index,omitempty"`       // of a log entry from which on the tree has the node and all that it has brought
+	Guests     []uint32 `json:"guests,omitempty"`      // the VMIDs that have come along
+	LeftBehind []string `json:"left_behind,omitempty"` // describes what has not
 }
 
 // A Cluster is what a doorman stands in front of.
@@ -59,10 +66,10 @@ type Cluster interface {
 	Secret() ([]byte, error)
 	// FormerSecrets returns those of the groups that this member has left to go on without quorum.
 	FormerSecrets() [][]byte
-	// Enroll adds the node to the cluster's definition and returns the node's
-	// id and the new definition once a majority has it. It refuses a name, id or
+	// Enroll adds the node to the cluster's definition, with its guests. Once a majority has
+	// them, it returns a welcome without certificates and keys. It refuses a name, id or
 	// address that is taken.
-	Enroll(ctx context.Context, r Request) (id uint32, definition []byte, err error)
+	Enroll(ctx context.Context, r Request) (Welcome, error)
 	// Vouch refuses to give a node another certificate unless the old one, which may
 	// have ended, was that of this member; with ErrNoMember if there is none. It returns
 	// the definition.
@@ -86,8 +93,9 @@ var nodeName = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?$
 func (d *Doorman) Admit(ctx context.Context, address string, body []byte) ([]byte, error) {
 	var in struct {
 		Request
-		Renewal *Renewal `json:"renewal"`
-		AskName bool     `json:"ask_name"`
+		Renewal   *Renewal `json:"renewal"`
+		AskName   bool     `json:"ask_name"`
+		AskGuests bool     `json:"ask_guests"`
 	}
 	if err := json.Unmarshal(body, &in); err != nil {
 		return nil, fmt.Errorf("the joining node has sent an invalid request: %w", err)
@@ -105,6 +113,9 @@ func (d *Doorman) Admit(ctx context.Context, address string, body []byte) ([]byt
 	}
 	if in.AskName {
 		return []byte(d.Name()), nil
+	}
+	if in.AskGuests {
+		return nil, nil
 	}
 	public, err := r.check()
 	if err != nil {
@@ -177,16 +188,20 @@ func (d *Doorman) welcome(ctx context.Context, r Request, public crypto.PublicKe
 	if err != nil {
 		return w, err
 	}
-	if w.Authority, _, err = authority.PEM(); err != nil {
+	root, _, err := authority.PEM()
+	if err != nil {
 		return w, err
 	}
-	if w.Certificate, err = authority.Issue(r.Node, r.Domain, r.Addresses, public, d.Now()); err != nil {
+	certificate, err := authority.Issue(r.Node, r.Domain, r.Addresses, public, d.Now())
+	if err != nil {
 		return w, err
 	}
-	if w.GossipKey, err = d.Cluster.Secret(); err != nil {
+	secret, err := d.Cluster.Secret()
+	if err != nil {
 		return w, err
 	}
-	w.NodeID, w.Definition, err = d.Cluster.Enroll(ctx, r)
+	w, err = d.Cluster.Enroll(ctx, r)
+	w.Authority, w.Certificate, w.GossipKey = root, certificate, secret
 	return w, err
 }
 
@@ -201,6 +216,20 @@ func AskName(ctx context.Context, password string, contact Contact) (string, err
 	}
 	name, err := contact(ctx, body)
 	return string(name), err
+}
+
+// AskTakesGuests fails unless a member knows of offers. One of an older release would ignore
+// the offer, and let the node in without its guests. It takes this question for a request without a version.
+func AskTakesGuests(ctx context.Context, r Request, contact Contact) error {
+	body, err := json.Marshal(map[string]any{"ask_guests": true, "token": r.Token, "password": r.Password})
+	if err != nil {
+		return err
+	}
+	_, err = contact(ctx, body)
+	if err != nil && strings.Contains(err.Error(), "the request has version 0") {
+		return errors.New("this node has guests, and the member runs an older release that cannot take them in; upgrade the cluster first")
+	}
+	return err
 }
 
 // Ask makes first contact for a new node: it sends the request with the node's public

@@ -34,12 +34,12 @@ func (v *village) Vouch(node string, old *x509.Certificate) ([]byte, error) {
 	return []byte("totem { … }"), nil
 }
 
-func (v *village) Enroll(_ context.Context, r Request) (uint32, []byte, error) {
+func (v *village) Enroll(_ context.Context, r Request) (Welcome, error) {
 	if v.full {
-		return 0, nil, errors.New("no quorum")
+		return Welcome{}, errors.New("no quorum")
 	}
 	v.enrolled = append(v.enrolled, r.Node)
-	return uint32(len(v.enrolled) + 1), []byte("totem { … }"), nil
+	return Welcome{NodeID: uint32(len(v.enrolled) + 1), Definition: []byte("totem { … }")}, nil
 }
 
 func newDoorman(t *testing.T) (*Doorman, *village) {
@@ -79,7 +79,7 @@ func TestANodeIsWelcomed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := parseKey(key); err != nil || w.NodeID == 0 || string(w.GossipKey) != string(secret) {
+		if _, err := ParseKey(key); err != nil || w.NodeID == 0 || string(w.GossipKey) != string(secret) {
 			t.Errorf("welcome %+v, %v", w, err)
 		}
 	}

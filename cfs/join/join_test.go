@@ -92,7 +92,7 @@ func TestKeysOfAnAdoptedClusterAreRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	old := pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)})
-	if _, err := parseKey(old); err != nil {
+	if _, err := ParseKey(old); err != nil {
 		t.Error(err)
 	}
 }

@@ -70,7 +70,7 @@ func TestAMemberGetsANewCertificateByWhatItHas(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	key, err := parseKey(keyText)
+	key, err := ParseKey(keyText)
 	if err != nil {
 		t.Fatal(err)
 	}

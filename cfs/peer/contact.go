@@ -24,7 +24,6 @@ const contactProtocol = "etcpve-join/1"
 
 // Bounds of a first contact.
 const (
-	maxContact     = 64 << 10 // bytes a stranger may send
 	contactTimeout = 30 * time.Second
 	// admitWithin leaves time to send the answer before the stranger gives up.
 	admitWithin = 20 * time.Second
@@ -160,7 +159,7 @@ func (p *Peers) greet(ctx context.Context, conn *tls.Conn) error {
 	if err != nil {
 		return err
 	}
-	if f.role != request || len(f.body) > maxContact {
+	if f.role != request {
 		return errFrame
 	}
 	waiting, giveUp := context.WithTimeout(ctx, admitWithin)

@@ -385,7 +385,7 @@ func TestStrangersSpeakToTheDoormanOnly(t *testing.T) {
 	if _, err := Contact(ctx, address, strings.Repeat("00", 32), []byte("sesame")); err == nil || !strings.Contains(err.Error(), "fingerprint") {
 		t.Errorf("error = %v", err)
 	}
-	if _, err := Contact(ctx, address, right, make([]byte, maxContact+1)); err == nil {
+	if _, err := Contact(ctx, address, right, make([]byte, MaxBody+1)); err == nil {
 		t.Error("a stranger may send as much as it likes")
 	}
 	got, err := reach(t, address, &tls.Config{NextProtos: []string{contactProtocol}, InsecureSkipVerify: true})

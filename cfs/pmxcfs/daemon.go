@@ -80,7 +80,7 @@ func run(ctx context.Context, o options, log *slog.Logger, level *slog.LevelVar,
 		return err
 	}
 	background, stop := context.WithCancel(context.Background())
-	err = d.start(background, level)
+	err = d.start(background, ctx.Done(), level)
 	if err == nil {
 		if !o.witness {
 			log.Info("mounted", "node", o.node, "path", o.mount, "index", d.tree.Index())
@@ -98,8 +98,8 @@ func run(ctx context.Context, o options, log *slog.Logger, level *slog.LevelVar,
 	return err
 }
 
-// start brings up the order of changes, then the mount.
-func (d *daemon) start(ctx context.Context, level *slog.LevelVar) (err error) {
+// start brings up the order of changes, then the mount. The parts run until ctx ends.
+func (d *daemon) start(ctx context.Context, stopping <-chan struct{}, level *slog.LevelVar) (err error) {
 	begin := time.Now()
 	speed, err := strconv.Atoi(os.Getenv(layout.TestSpeed))
 	if err != nil {
@@ -156,11 +156,14 @@ func (d *daemon) start(ctx context.Context, level *slog.LevelVar) (err error) {
 	if d.o.witness {
 		return nil // it votes, and nobody reads here
 	}
-	return d.startMount(ctx, writer(id, member), level)
+	return d.startMount(ctx, stopping, writer(id, member), level)
 }
 
 // startMount shows the tree.
-func (d *daemon) startMount(ctx context.Context, writer uint32, level *slog.LevelVar) error {
+func (d *daemon) startMount(ctx context.Context, stopping <-chan struct{}, writer uint32, level *slog.LevelVar) error {
+	if err := d.awaitGuests(ctx, stopping); err != nil {
+		return err
+	}
 	executable, err := os.Executable()
 	if err != nil {
 		return err
@@ -173,7 +176,7 @@ func (d *daemon) startMount(ctx context.Context, writer uint32, level *slog.Leve
 	}
 	d.startAuditor(ctx)
 	keeper := d.newKeeper(ctx, writer)
-	moves := &guestMoves{Proposer: d.node, tree: d.tree, history: past{d.db}, isOnline: d.isOnline, offline: &sync.Map{}}
+	moves := &guestMoves{Proposer: gatedSaves{d.node, d.cluster}, tree: d.tree, history: past{d.db}, isOnline: d.isOnline, offline: &sync.Map{}}
 	d.mount, err = mount.New(mount.Config{
 		Dir: d.o.mount, Node: d.o.node, Writer: writer, IsFounder: writer == firstID, GID: group(d.log), Tree: d.tree, Locks: d.locks, Cluster: d.members,
 		Proposer: moves, GuardsOn: d.guardsOn(ctx, *moves, keeper),

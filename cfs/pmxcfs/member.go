@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,10 +9,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"etcpve/cfs/cluster"
 	"etcpve/cfs/cluster/home"
+	"etcpve/cfs/command"
 	"etcpve/cfs/consensus"
 	"etcpve/cfs/control"
 	"etcpve/cfs/format"
@@ -23,6 +26,7 @@ import (
 	"etcpve/cfs/membership"
 	"etcpve/cfs/mount/review"
 	"etcpve/cfs/mount/virtual"
+	"etcpve/cfs/tree"
 )
 
 // firstID is the number of a node that forms a group of its own.
@@ -120,7 +124,7 @@ func writer(id uint32, member bool) uint32 {
 func (d *daemon) prepareCluster(id uint32, member bool) (err error) {
 	d.cluster, err = cluster.New(cluster.Config{
 		Node: d.o.node, ID: id, Home: d.home(), Timing: membership.LAN(), Fresh: member && d.db.Recovered().Base == 0,
-		Tree: d.tree, Store: d.status, Log: d.clusterLog, Now: time.Now, Logger: d.log, Witness: d.o.witness, Local: d.o.local,
+		Tree: d.tree, History: virtual.LastContents(past{d.db}), Store: d.status, Log: d.clusterLog, Now: time.Now, Logger: d.log, Witness: d.o.witness, Local: d.o.local,
 		Password: func(ctx context.Context, password string) error { return join.CheckPassword(ctx, "root", password) },
 		Restart:  cluster.Restart{Empty: func() { d.failed(errRejoin) }, AsSingleNode: d.restartAlone},
 	})
@@ -144,6 +148,36 @@ func (d *daemon) startCluster(ctx context.Context) error {
 		d.spawn("cluster", func() error { return d.cluster.Run(ctx) })
 	}
 	return nil
+}
+
+// gatedSaves sends saves through the cluster, which holds them back during a join with guests.
+type gatedSaves struct {
+	*consensus.Node
+	cluster *cluster.Cluster
+}
+
+// Propose implements mount.Proposer.
+func (s gatedSaves) Propose(ctx context.Context, c *command.Command) (tree.Result, error) {
+	return s.cluster.Propose(ctx, c)
+}
+
+// awaitGuests delays the mount of a node that has joined with guests until its tree has them, or there is a reason to stop.
+func (d *daemon) awaitGuests(ctx context.Context, stopping <-chan struct{}) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var watching sync.WaitGroup
+	var failure error
+	watching.Go(func() {
+		defer cancel()
+		select {
+		case <-ctx.Done():
+		case <-stopping:
+		case failure = <-d.fail:
+		}
+	})
+	err := d.cluster.AwaitGuests(ctx, d.db.Flush)
+	cancel()
+	watching.Wait()
+	return cmp.Or(failure, err)
 }
 
 // survive makes the group of one, as which this run has started, the one that
@@ -225,7 +259,7 @@ func (b both) End() (refused, warnings []text.Error) {
 
 // asideName returns where setAside moves a database to.
 func asideName(database string, now time.Time) string {
-	return filepath.Join(filepath.Dir(database), "backup", fmt.Sprintf("config-%d.db", now.Unix()))
+	return filepath.Join(cluster.BackupDir(filepath.Dir(database)), fmt.Sprintf("config-%d.db", now.Unix()))
 }
 
 // setAside moves a database out of the way and keeps the last few.

@@ -209,18 +209,51 @@ func add(ctx context.Context, c *cli.Call) (err error) {
 	if err := d.ask("status", nil, &before); err != nil {
 		return err
 	}
+	mount := pvefs.At(or(c, "mount", defaultMount))
+	if isInterruptedJoin(before, e, mount) {
+		return d.settle(ctx, mount, cluster.Report{}, c.Out)
+	}
 	if err := d.joinInTurn(ctx, e, c.Out); err != nil {
 		return err
 	}
-	return d.settle(ctx, pvefs.At(or(c, "mount", defaultMount)), before, c.Out)
+	return d.settle(ctx, mount, before, c.Out)
+}
+
+// isInterruptedJoin reports whether the node is a member already, and lacks the certificate that settle makes.
+func isInterruptedJoin(r cluster.Report, e cluster.Entry, mount pvefs.Tree) bool {
+	isSameCluster := e.Information.Cluster == "" || e.Information.Cluster == r.Cluster
+	_, err := mount.Stat("nodes/" + r.Node + "/pve-ssl.pem")
+	return err != nil && len(r.Nodes) > 1 && r.Estranged == "" && isSameCluster && !e.Force
+}
+
+// describeJoin says which guests have come along, and what has not.
+func describeJoin(r cluster.JoinResult, out io.Writer) {
+	if len(r.Guests) > 0 {
+		fmt.Fprintf(out, "brought the guests %s into the cluster\n", strings.Trim(fmt.Sprint(r.Guests), "[]"))
+	}
+	for _, line := range r.LeftBehind {
+		fmt.Fprintf(out, "left behind: %s\n", line)
+	}
+	if r.Backups != "" {
+		fmt.Fprintf(out, "this node's old database is kept in %s\n", r.Backups)
+	}
 }
 
 // joinInTurn repeats the request to join while the member is too busy to answer.
 func (d *daemon) joinInTurn(ctx context.Context, e cluster.Entry, out io.Writer) error {
 	for attempt, began := 1, time.Now(); ; attempt++ {
 		var result cluster.JoinResult
-		if err := d.ask("join", e, &result); err != nil || result.Unanswered == "" {
-			return err
+		if err := d.ask("join", e, &result); err != nil {
+			summary, conflicts, hasConflicts := strings.Cut(err.Error(), "\n")
+			if !hasConflicts {
+				return err
+			}
+			fmt.Fprintln(out, conflicts) // a task's log has the output, its status only one line
+			return errors.New(summary)
+		}
+		if result.Unanswered == "" {
+			describeJoin(result, out)
+			return nil
 		}
 		if time.Since(began) > joinWithin {
 			return fmt.Errorf("this node has not joined the cluster within %s: %s", joinWithin, result.Unanswered)
@@ -370,7 +403,7 @@ func askOperator(ctx context.Context, c *cli.Call, host string) (i join.Informat
 		return i, "", err
 	}
 	at, show := net.JoinHostPort(i.Address, port), peer.Fingerprint
-	if port == apiPort {
+	if port == cluster.APIPort {
 		show = apiFingerprint
 	}
 	in := bufio.NewReader(c.In)
@@ -394,7 +427,7 @@ func askOperator(ctx context.Context, c *cli.Call, host string) (i join.Informat
 		return i, "", err
 	}
 	password = strings.TrimRight(password, "\r\n")
-	if port == apiPort {
+	if port == cluster.APIPort {
 		i, err = fetchInvitation(ctx, at, i.Fingerprint, password)
 	}
 	return i, password, err

@@ -18,15 +18,12 @@ import (
 	"etcpve/cfs/join"
 )
 
-// apiPort is open on all addresses of a node, the cluster's port only on its links.
-const apiPort = "8006"
-
 // probeWithin is how long a port may take to accept a connection.
 const probeWithin = 10 * time.Second
 
 // joinPort returns the port at which a host can be asked to join: the cluster's, or else the API's.
 func joinPort(ctx context.Context, host string) (port string, err error) {
-	for _, port := range []string{strconv.Itoa(cluster.Port), apiPort} {
+	for _, port := range []string{strconv.Itoa(cluster.Port), cluster.APIPort} {
 		conn, e := (&net.Dialer{Timeout: probeWithin}).DialContext(ctx, "tcp", net.JoinHostPort(host, port))
 		if e == nil {
 			return port, conn.Close()
@@ -35,7 +32,7 @@ func joinPort(ctx context.Context, host string) (port string, err error) {
 			err = e
 		}
 	}
-	return "", fmt.Errorf("%s answers neither as a cluster member nor on port %s; try its address on a link of the cluster: %w", host, apiPort, err)
+	return "", fmt.Errorf("%s answers neither as a cluster member nor on port %s; try its address on a link of the cluster: %w", host, cluster.APIPort, err)
 }
 
 // apiFingerprint returns the fingerprint of the certificate that an API shows, for an operator to compare.

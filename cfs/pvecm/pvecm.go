@@ -39,11 +39,11 @@ func New() *cli.Tool {
 				"token-coefficient": about(schema.Integer().Min(0).Else(125), "Stored in corosync.conf for compatibility; it does not affect failure detection."),
 			}))},
 		joininfo, also,
-		{Words: "add", Summary: "Join this node to an existing cluster. The node's current database is moved aside, and the node receives the cluster's files.", Run: add,
+		{Words: "add", Summary: "Join this node to an existing cluster, with its guests and storages. The node's current database is moved aside, and the node receives the cluster's files.", Run: add,
 			Args: []cli.Param{{Name: "hostname", Rule: about(schema.Text(), "Host name or IP address of an existing cluster member. Omit it with --join-info."), Optional: true}},
 			Options: asks(corosync.Linked(schema.Keys{
 				"fingerprint": about(schema.Matching(`([A-Fa-f0-9]{2}:){31}[A-Fa-f0-9]{2}`), "SHA-256 fingerprint of the member's certificate. Without it, the fingerprint is shown for you to confirm."),
-				"force":       about(schema.Bool(), "Join even if this node has guests or is already in the cluster configuration."),
+				"force":       about(schema.Bool(), "Join even if this node is in a cluster, or is already in the cluster configuration."),
 				"join-info":   about(schema.Text(), "A file with the output of 'pvecm joininfo', or - for standard input. No password is needed with it."),
 				"mount":       about(schema.Text().Else(defaultMount), "Mount point of the cluster file system."),
 				"nodeid":      about(id(1), "The cluster node ID of this node; by default, the next free one."),
