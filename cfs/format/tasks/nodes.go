@@ -90,7 +90,7 @@ func nodeTypes() []Type {
 			"token-coefficient": schema.Integer().Min(0).Else(125).Help("Stored in corosync.conf for compatibility; it does not affect failure detection."),
 		})},
 		{Name: "clusterjoin", Text: "Join a cluster.", Internal: true, Extra: internal("secret", "hostname"),
-			Keys: MemberKeys(0).With(schema.Keys{"force": schema.Bool().Help("Do not refuse if the node has guests or is already in the cluster configuration.")})},
+			Keys: MemberKeys(0).With(schema.Keys{"force": schema.Bool().Help("Do not refuse if the node is in a cluster, or is already in the cluster configuration.")})},
 	}
 	for _, name := range []string{"vncproxy", "termproxy", "spiceproxy", "vncshell", "spiceshell"} {
 		all = append(all, Type{Name: name, Text: "Serve a console.", Internal: true,
