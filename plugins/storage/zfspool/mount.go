@@ -123,3 +123,24 @@ func (p Plugin) mount(ctx context.Context, c *storage.Config, dataset string) er
 	}
 	return nil
 }
+
+// mountSnapshot has ZFS mount a snapshot of a container's volume, which it does at the first access. An access
+// from another mount namespace, such as that of a backup, may get an empty directory instead.
+func (p Plugin) mountSnapshot(ctx context.Context, c *storage.Config, v storage.Volume, snapshot string) error {
+	dir, err := p.Path(c, v, snapshot)
+	if err != nil {
+		return err
+	}
+	if err := p.do(ctx, "stat", dir+"/."); err != nil {
+		return err
+	}
+	table, err := p.mounts()
+	if err != nil {
+		return err
+	}
+	name := set(c, v.File) + "@" + snapshot
+	if !slices.ContainsFunc(table, func(m mounttable.Mount) bool { return isRootOf(name, m) && m.Mountpoint == dir }) {
+		return fmt.Errorf("ZFS has not mounted the snapshot '%s' at %s; if the mount point has changed, restart the container", name, dir)
+	}
+	return nil
+}

@@ -101,6 +101,17 @@ func TestAContainersVolumeIsWhereItsDatasetIsMounted(t *testing.T) {
 	}
 }
 
+func TestASnapshotIsUsedOnlyWhereZFSHasMountedIt(t *testing.T) {
+	const volume, dir = subvol + " /" + subvol, "/" + subvol + "/.zfs/snapshot/one"
+	for place, isUsable := range map[string]bool{dir: true, "/former/.zfs/snapshot/one": false} {
+		p := scripted(t, []string{volume, subvol + "@one " + place}, "$ stat "+dir+"/.\n")
+		v, _ := p.Parse("subvol-100-disk-0")
+		if err := p.ActivateVolume(t.Context(), config(), v, "one"); (err == nil) != isUsable {
+			t.Errorf("mounted at %s: got %v, want it usable: %t", place, err, isUsable)
+		}
+	}
+}
+
 func TestHoldsClonesAndBookmarksAreRefusedBeforehand(t *testing.T) {
 	const history = "$ zfs list -Hp -d 1 -t snapshot,bookmark -o name,createtxg,userrefs,clones SET\n> SET#old\t5\t-\t-\n> SET@one\t5\t0\t-\n"
 	const replicated = storage.ReplicationPrefix + "1"

@@ -412,7 +412,13 @@ func (p Plugin) ActivateVolume(ctx context.Context, c *storage.Config, v storage
 		}
 		return nil
 	}
-	return p.mount(ctx, c, set(c, v.File))
+	if err := p.mount(ctx, c, set(c, v.File)); err != nil {
+		return err
+	}
+	if snapshot == "" {
+		return nil
+	}
+	return p.mountSnapshot(ctx, c, v, snapshot)
 }
 
 // awaitDevice waits until udev has linked the device of a zvol.
