@@ -40,10 +40,27 @@ func CheckUnused(ctx context.Context, run storage.Runner, device string, guestRu
 	if len(stacked) > 0 {
 		return fmt.Errorf("%s is in use by %s; release it first, as with 'umount' or 'kpartx -d'", device, strings.Join(stacked, ", "))
 	}
+	if err := checkNoLoops(ctx, run, nodes); err != nil {
+		return err
+	}
 	return AwaitClosed(ctx, device, func() (string, error) {
 		processes, err := openers(ctx, run, nodes, guestRuns)
 		return strings.Join(processes, ", "), err
 	})
+}
+
+// checkNoLoops refuses device nodes of which one backs a loop device. lsblk does not show that as stacked.
+func checkNoLoops(ctx context.Context, run storage.Runner, nodes []string) error {
+	if len(nodes) == 0 {
+		return nil
+	}
+	out, err := run.Run(ctx, host.Command{Argv: []string{"losetup", "--list", "--raw", "--noheadings", "--output=NAME,BACK-FILE"}})
+	for line := range strings.Lines(string(out)) {
+		if loop, backing, _ := strings.Cut(strings.TrimSpace(line), " "); slices.Contains(nodes, backing) {
+			return fmt.Errorf("%s is in use by the loop device %s; release it first with 'losetup -d %[2]s'", backing, loop)
+		}
+	}
+	return err
 }
 
 // AwaitClosed refuses a device for which users names somebody for several seconds.

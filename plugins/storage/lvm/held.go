@@ -26,7 +26,7 @@ func (p Thin) checkNotHeld(ctx context.Context, c *storage.Config, name string, 
 		if !slices.ContainsFunc(all, func(l logical) bool { return l.Name == name && l.open() }) {
 			return "", err
 		}
-		return "a loop device or a mount in another namespace", nil // the users that CheckUnused cannot name
+		return "a mount in another namespace, or another user in the kernel", nil // the users that CheckUnused cannot name
 	}
 	users, err := openedBy()
 	if err != nil {
