@@ -264,10 +264,9 @@ func TestARootThatIsADirectoryIsNotPassedOver(t *testing.T) {
 	p := newPlace(t)
 	dir := t.TempDir()
 	text := "rootfs: " + dir + "\n\n[old]\nrootfs: " + dir + "\nsnaptime: 1\n"
-	for what, params := range map[string]map[string]string{
-		"vzsnapshot": {"snapname": "new"}, "vzrollback": {"snapname": "old"}, "vzclone": {"newid": fmt.Sprint(p.first + 1), "full": "1"}, "vztemplate": nil,
-	} {
-		before := text
+	paramsOf := map[string]map[string]string{"vzsnapshot": {"snapname": "new"}, "vzrollback": {"snapname": "old"}, "vzclone": {"newid": fmt.Sprint(p.first + 1), "full": "1"}}
+	for _, what := range []string{"vztemplate", "vzsnapshot", "vzrollback", "vzclone"} { // a later save could not take the snapshot out again
+		before, params := text, paramsOf[what]
 		if what == "vztemplate" {
 			before, _, _ = strings.Cut(text, "\n[")
 		}
