@@ -148,8 +148,7 @@ export function Notes() {
 }
 
 /** The tasks hastart and hastop end when HA has the request, which is before the guest has followed it. */
-const successText = (status?: Status) =>
-	t(status?.exitstatus !== "OK" ? "isDoneWithWarnings" : /^ha(start|stop)$/.test(status.type) ? "isLeftToHA" : "isDone");
+const successText = (status?: Status) => t(status?.exitstatus !== "OK" ? "isDoneWithWarnings" : /^ha(start|stop)$/.test(status.type) ? "isLeftToHA" : "isDone");
 
 function One({ note }: { note: Note }) {
 	const status = useTask(note.node, note.upid);
