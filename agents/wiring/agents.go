@@ -39,6 +39,7 @@ import (
 	"etcpve/agents/qemu/live/record"
 	qemumethods "etcpve/agents/qemu/methods"
 	"etcpve/agents/replication"
+	"etcpve/agents/replication/drives"
 	replicationmethods "etcpve/agents/replication/methods"
 	"etcpve/agents/replication/remote"
 	"etcpve/agents/rest"
@@ -281,7 +282,7 @@ func (p env) methods(who *access.Authenticator, log *slog.Logger) []method.Metho
 		alerts.Table(p.Tree),
 		p.gitOps().Methods(),
 		maintenance.Table(p.maintenance(who, log)),
-		recovery.Table(recovery.Options{Tree: p.Tree, Node: p.Node, Logs: p.taskLogs(), Catalog: p.catalog(), Use: p.use(who, log)}),
+		recovery.Table(recovery.Options{Tree: p.Tree, Node: p.Node, Logs: p.taskLogs(), Catalog: p.catalog(), Lacking: drives.Lacking, Use: p.use(who, log)}),
 	)
 }
 

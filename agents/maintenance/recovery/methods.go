@@ -13,12 +13,14 @@ import (
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/verbs"
+	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/resources"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/section"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/pvefs"
@@ -30,6 +32,9 @@ type Options struct {
 	Node    string     // the local node
 	Logs    string     // of its tasks
 	Catalog storage.Catalog
+
+	// Lacking returns the drives of a guest that a replicated copy does not have.
+	Lacking func(c *guest.Config, own replica.Copy, storages *section.Document) []string
 
 	// Use calls another method with the rights of a caller.
 	Use func(ctx context.Context, verb, path string, c *method.Call) (any, error)

@@ -13,7 +13,6 @@ import (
 	"etcpve/agents/guest/power"
 	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/kit/sample"
-	"etcpve/agents/replication/drives"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/prune"
 	"etcpve/cfs/format/guest"
@@ -143,7 +142,7 @@ func whyNotShared(c *guest.Config, storages *section.Document) string {
 func (s *survey) copies(c *guest.Config, record replica.Record) (all []source) {
 	for _, node := range slices.Sorted(maps.Keys(s.nodes)) {
 		if own := record.Copies[node]; own.IsComplete() && own.Fault() == "" {
-			all = append(all, source{Kind: FromCopy, Time: own.Time, InSync: own.InSync, Lacks: drives.Lacking(c, own, s.storages), Nodes: []string{node}})
+			all = append(all, source{Kind: FromCopy, Time: own.Time, InSync: own.InSync, Lacks: s.Lacking(c, own, s.storages), Nodes: []string{node}})
 		}
 	}
 	return all

@@ -50,6 +50,7 @@ func TestCommandsAreThoseOfProxmoxVE(t *testing.T) {
 		"selftest": "Proxmox VE has no self-test", "zfs install": "the kernel of Proxmox VE has ZFS",
 		"choose": drains, "drain": drains, "drain-plan": drains, "undrain": drains,
 		"update abort": drains, "update pause": drains, "update resume": drains, "update start": drains, "update status": drains,
+		"recover":          "on Proxmox VE, the files of a dead node's guests are moved by hand",
 		"shutdown-cluster": "Proxmox VE shuts down only single nodes",
 
 		"backup create": own, "backup list": own, "restore cluster": own, "restore files": own, "restore member": own,
