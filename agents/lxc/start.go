@@ -91,7 +91,14 @@ func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
 
 // runPostStart runs the hookscript, whose failure becomes a warning in the container's status.
 func (a *Agent) runPostStart(ctx context.Context, vmid uint32, script string) error {
-	warning := a.Boot.RunPostStart(ctx, a.hooks(), vmid, script)
+	if script == "" {
+		return nil
+	}
+	started, _, err := a.records().Load(vmid)
+	if err != nil {
+		return err
+	}
+	warning := a.Boot.RunPostStart(ctx, a.hooks(), vmid, script, started.Holder)
 	if warning == "" {
 		return nil
 	}

@@ -45,7 +45,7 @@ func (a *Agent) started(ctx context.Context, vmid uint32) error {
 	if err := a.records().Update(vmid, func(r *record.Record) { r.Hooked = true }); err != nil {
 		return err
 	}
-	warning := a.boot.RunPostStart(ctx, a.hooks(), vmid, r.Config["hookscript"])
+	warning := a.boot.RunPostStart(ctx, a.hooks(), vmid, r.Config["hookscript"], r.Process)
 	if warning == "" {
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"etcpve/agents/guest/guestkit"
+	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/wait"
 )
 
@@ -51,9 +52,9 @@ var (
 	errAgentStopped = errors.New("killed, because pveagent was stopped")
 )
 
-// RunPostStart runs the hookscript of a guest that has started, until it ends or the guest or the task of its start is
-// stopped. It returns the warning for the guest's status, or "".
-func (b *Boot) RunPostStart(ctx context.Context, hooks guestkit.Hooks, vmid uint32, script string) (warning string) {
+// RunPostStart runs the hookscript of a guest that has started, until it ends, the guest's process ends, or the guest or the task of its
+// start is stopped. It returns the warning for the guest's status, or "".
+func (b *Boot) RunPostStart(ctx context.Context, hooks guestkit.Hooks, vmid uint32, script string, process host.Process) (warning string) {
 	if script == "" {
 		return ""
 	}
@@ -64,7 +65,7 @@ func (b *Boot) RunPostStart(ctx context.Context, hooks guestkit.Hooks, vmid uint
 		switch {
 		case ctx.Err() != nil:
 			return errAgentStopped
-		case isEnded, IsOff(b.Tree, vmid), b.Leaves(vmid):
+		case isEnded, !host.Proc.Alive(process), IsOff(b.Tree, vmid), b.Leaves(vmid):
 			return errGuestStopped
 		}
 		return nil
