@@ -24,6 +24,7 @@ import (
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/power"
+	"etcpve/agents/guest/readiness"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/kit/wait"
@@ -325,7 +326,11 @@ func (b Backups) chooseMode(ctx context.Context, o *options, j job.Job, kind Kin
 		if b.managedByHA(j) {
 			return errors.New("cannot execute a backup with stop mode on a HA managed and enabled service: use snapshot mode or disable the service")
 		}
-		if why := j.WhyNoRestart(ctx); why != "" {
+		why, err := readiness.WhyNoRestart(ctx, j)
+		if err != nil {
+			return err
+		}
+		if why != "" {
 			j.Log.Warnf("using the mode snapshot instead of stop, because %s would not start again: %s", j.Name(), why)
 			o.Mode, o.guest.mode = "snapshot", "snapshot"
 		}

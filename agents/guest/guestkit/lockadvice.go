@@ -40,7 +40,8 @@ func DescribeStandby(v *view.View, kind layout.Kind, vmid uint32) (string, error
 
 // DescribeHibernation says that a VM is hibernated, and names both ways to end that.
 func DescribeHibernation(vmid uint32) string {
-	return fmt.Sprintf("VM %d is hibernated: 'qm start %[1]d' resumes it, and 'qm set %[1]d --delete vmstate' discards its saved memory", vmid)
+	return fmt.Sprintf("VM %d is hibernated: 'qm start %[1]d' resumes it, and 'qm set %[1]d --delete vmstate' discards its saved memory; "+
+		"if a setting keeps it from resuming, correct that with 'qm set %[1]d --skiplock 1'", vmid)
 }
 
 // WhyLockLasts explains a lock that is meant to outlast its task, and names the commands that end it.

@@ -4,13 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"strings"
 	"time"
 
-	"etcpve/agents/guest/edit"
 	"etcpve/agents/guest/power"
-	"etcpve/agents/kit/guests/inventory"
 )
 
 // ownWriteKey is where a task notes its last write of "stopped", as power.LastWrite returns it. A "stopped" of
@@ -71,6 +67,22 @@ func (j Job) RunAgain(ctx context.Context, start func() error) error {
 	return start()
 }
 
+// StartAgain is RunAgain for a start that is waited for. Unlike that of a command, a start that fails is not
+// withdrawn: the agent goes on trying, and the guest's status has the error.
+func (j Job) StartAgain(ctx context.Context, start func() error) error {
+	return j.RunAgain(ctx, func() error {
+		failure := start()
+		if failure == nil || ctx.Err() != nil || errors.Is(failure, power.ErrWithdrawn) {
+			return failure
+		}
+		return errors.Join(failure, j.writePower(ctx, power.Running))
+	})
+}
+
+func (j Job) writePower(ctx context.Context, s power.State) error {
+	return j.Tree.Retry(context.WithoutCancel(ctx), func() error { return power.WriteIfConfigured(j.Tree, j.VMID, s) })
+}
+
 // takeBack cancels the shutdown of a guest that has not obeyed it yet.
 func (j Job) takeBack(ctx context.Context, guest Stopper) {
 	s := guest.Shutdowns().Current(j.VMID)
@@ -86,41 +98,18 @@ func (j Job) takeBack(ctx context.Context, guest Stopper) {
 
 // RestorePower is RunAgain for a task that does not wait for the start.
 func (j Job) RestorePower(ctx context.Context, s power.State) error {
-	return j.RunAgain(ctx, func() error {
-		return j.Tree.Retry(context.WithoutCancel(ctx), func() error { return power.WriteIfConfigured(j.Tree, j.VMID, s) })
-	})
-}
-
-// WhyNoRestart returns what the agent of a running guest knows that its next start would lack, or "".
-func (j Job) WhyNoRestart(ctx context.Context) string {
-	c, e1 := j.Load(ctx, j.VMID)
-	record, e2 := inventory.Load(j.Tree, j.VMID)
-	if e1 != nil || e2 != nil { // the task's next step reports that
-		return ""
-	}
-	j.CatchUp(ctx, j.VMID)
-	var reasons []string
-	for _, p := range j.Said(j.VMID).Pending {
-		isFailedResize := record.Failure.Concerns(c) && strings.HasSuffix(p.Reason, record.Failure.Reason) && len(VolumeRequests(j.Kind, c.Main)) == 0
-		if p.Key == edit.NextStart && !isFailedResize && !strings.HasPrefix(p.Reason, "lock: ") {
-			reasons = append(reasons, p.Reason)
-		}
-	}
-	return strings.Join(reasons, "; ")
+	return j.RunAgain(ctx, func() error { return j.writePower(ctx, s) })
 }
 
 // Reboot calls shutDown, which has to use ShutDownToRestart, and then start.
 func (j Job) Reboot(ctx context.Context, shutDown, start func() error) error {
-	if why := j.WhyNoRestart(ctx); why != "" {
-		return fmt.Errorf("%s is not rebooted, because it would not start again: %s", j.Name(), why)
-	}
 	if err := j.Keep(BegunKey, "1"); err != nil {
 		return err
 	}
 	if err := cmp.Or(shutDown(), ctx.Err()); err != nil {
 		return errors.Join(err, j.RepairReboot(ctx))
 	}
-	return j.RunAgain(ctx, start)
+	return j.StartAgain(ctx, start)
 }
 
 // RepairReboot does not leave a guest off that was to come back.

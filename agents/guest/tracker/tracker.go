@@ -160,7 +160,7 @@ func (t Tracker) Update(ctx context.Context, vmid uint32) error {
 	correctCreation(c, &r)
 	t.Catalog = t.Catalog.For(vmid)
 	// Storages are asked before the guest's lock is taken: they may be slow.
-	before, requests := c.Text(), Requests(c)
+	before, unused, requests := c.Text(), c.Main.Series("unused"), Requests(c)
 	if t.obeyWhereDataIsGone(ctx, c, &r); !c.Main.Has("lock") {
 		err = t.complete(ctx, c, &r)
 	}
@@ -171,7 +171,8 @@ func (t Tracker) Update(ctx context.Context, vmid uint32) error {
 		err = t.note(ctx, c, &r)
 	}
 	updated := string(text)
-	if err == nil && c.Text() != before {
+	isChanged := c.Text() != before || !slices.Equal(c.Main.Series("unused"), unused) // Text omits those that are attached
+	if err == nil && isChanged {
 		updated, err = guest.Update(updated, c)
 	}
 	if err == nil && updated != string(text) && c.Unknowns() != nil { // a clone gets them from its template

@@ -308,12 +308,15 @@ func (w *work) stop(ctx context.Context) error {
 // restart unlocks the container, whose files have been read, so that it starts with what was saved meanwhile.
 func (w *work) restart(ctx context.Context) error {
 	w.at.EndSkipLock(w.VMID) // of a backup that has died in the shutdown
-	err := w.RemoveLock(ctx, w.VMID, guestkit.LockBackup)
-	if err == nil {
-		err = w.RunAgain(ctx, func() error {
-			w.Log.Printf("restarting guest")
-			return w.at.Start(ctx, w.VMID)
-		})
+	if err := w.RemoveLock(ctx, w.VMID, guestkit.LockBackup); err != nil {
+		return errors.Join(err, w.Keep(stoppedKey, ""))
 	}
-	return errors.Join(err, w.Keep(stoppedKey, ""))
+	err := w.StartAgain(ctx, func() error {
+		w.Log.Printf("restarting guest")
+		return w.at.Start(ctx, w.VMID)
+	})
+	if err != nil { // the backup is none the worse
+		w.Log.Warnf("%s does not run again: %s", w.Name(), err)
+	}
+	return w.Keep(stoppedKey, "")
 }

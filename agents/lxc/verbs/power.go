@@ -9,6 +9,7 @@ import (
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	want "etcpve/agents/guest/power"
+	"etcpve/agents/guest/readiness"
 	"etcpve/agents/lxc/node"
 	"etcpve/agents/lxc/record"
 	"etcpve/cfs/layout"
@@ -153,6 +154,9 @@ func (j power) reboot(ctx context.Context) error {
 	}
 	timeout, err := j.timeout(ctx)
 	if err != nil {
+		return err
+	}
+	if err := readiness.CheckReboot(ctx, j.Job); err != nil {
 		return err
 	}
 	shutDown := func() error { return j.at.ShutDownToRestart(ctx, j.Job, timeout) }

@@ -305,7 +305,7 @@ func (w *work) resume(ctx context.Context) (err error) {
 		w.vm.SyncClock(ctx, w.VMID, w.Log.Printf)
 	case stopped:
 		w.release(hold.Halt)
-		err = w.RunAgain(ctx, func() error {
+		err = w.StartAgain(ctx, func() error {
 			w.Log.Printf("resuming guest")
 			return w.power().Become(ctx, state.Running, w.vm.StartTimeout(w.VMID), "running")
 		})

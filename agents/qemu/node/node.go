@@ -22,7 +22,9 @@ import (
 	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/qemu/live/record"
 	"etcpve/agents/qemu/machine/cmdline"
+	"etcpve/agents/qemu/prepare/hardware"
 	"etcpve/agents/storage"
+	"etcpve/cfs/format/guest"
 )
 
 // A Node is one node's VMs. All fields but Bitmaps are required; Catalog runs the
@@ -231,3 +233,8 @@ func Talker(m *monitor.Monitor) func(ctx context.Context, command string, args m
 
 // HookOutput has what the VMs' hookscripts have printed.
 func (p Node) HookOutput() guestkit.HookOutput { return guestkit.HookOutput(p.RunDir) }
+
+// MissingDevices implements readiness.DeviceFinder.
+func (p Node) MissingDevices(s *guest.Section) map[string]error {
+	return hardware.Mappings{Tree: p.Tree, Node: p.Node}.Missing(s)
+}

@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/power"
+	"etcpve/agents/guest/readiness"
 	"etcpve/agents/qemu/live/hold"
 	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/qemu/live/record"
@@ -181,6 +182,9 @@ func (j Work) Reboot(ctx context.Context) error {
 		return err
 	}
 	timeout := j.Seconds("timeout", power.DownTime(c.Main.Get("startup")))
+	if err := readiness.CheckReboot(ctx, j.Job); err != nil {
+		return err
+	}
 	shutDown := func() error { return j.ShutDownFor(ctx, j.Job, timeout, false) }
 	return j.Job.Reboot(ctx, shutDown, func() error { return j.Become(ctx, power.Running, j.VM.StartTimeout(j.VMID), "running") })
 }
