@@ -179,7 +179,7 @@ func (a *Agent) describe(ctx context.Context, vmid uint32, d Desired, on startHo
 		return o, out, err
 	}
 	if !d.Main.Has("rootfs") {
-		return o, out, errors.New("rootfs: the container has no root volume")
+		return o, out, settings.ErrNoRoot
 	}
 	for _, key := range d.Main.Series("net") {
 		n, err := nic.Of(vmid, key, d.Main)

@@ -17,6 +17,11 @@ type DeviceFinder interface {
 	MissingDevices(s *guest.Section) map[string]error
 }
 
+// A SettingsChecker is a driver that knows settings which a file may have, and with which its guests cannot start.
+type SettingsChecker interface {
+	CheckSettings(s *guest.Section) error
+}
+
 // WhyNoRestart returns what the next start of a task's running guest would lack, or "". It looks for itself,
 // because the status of a running guest does not follow the files on its storages.
 func WhyNoRestart(ctx context.Context, j job.Job) (string, error) {
@@ -32,6 +37,11 @@ func WhyNoRestart(ctx context.Context, j job.Job) (string, error) {
 		return err.Error(), nil
 	}
 	c, config, f := &Checker{Catalog: j.Catalog}, guestkit.AsStarted(file), Findings{}
+	if checker, ok := j.Guest.(SettingsChecker); ok {
+		if err := checker.CheckSettings(config.Main); err != nil {
+			return err.Error(), nil
+		}
+	}
 	if finder, ok := j.Guest.(DeviceFinder); ok {
 		c.Devices = finder.MissingDevices
 	}

@@ -78,7 +78,11 @@ func (w *work) write(ctx context.Context) (err error) {
 	if c.Main, err = w.WithBackupDefaults(ctx, c.Main); err != nil {
 		return err
 	}
-	if w.maps, err = guest.IDMaps(c.Main); err != nil {
+	running, err := w.runs(ctx)
+	if err != nil {
+		return err
+	}
+	if w.maps, err = w.idMaps(c, running); err != nil {
 		return err
 	}
 	w.choose(c)
@@ -97,11 +101,22 @@ func (w *work) write(ctx context.Context) (err error) {
 	if err := w.form.about(guest.BackupText(c), string(firewall)); err != nil {
 		return err
 	}
-	running, err := w.runs(ctx)
-	if err != nil {
-		return err
-	}
 	return w.read(ctx, c, running)
+}
+
+// idMaps returns the maps by which the container's files have their owners. A change of them waits for the next start.
+func (w *work) idMaps(c *guest.Config, running bool) ([]guest.IDMap, error) {
+	if !running {
+		return guest.IDMaps(c.Main)
+	}
+	r, _, err := record.Dir(w.at.RunDir).Load(w.VMID)
+	if err != nil {
+		return nil, err
+	}
+	if len(r.Config) == 0 { // its record is lost
+		return guest.IDMaps(c.Main)
+	}
+	return guest.IDMaps(r.Section())
 }
 
 // pauseReplication keeps runs away while the container is frozen or stopped, or its own volumes are mounted.

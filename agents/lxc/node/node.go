@@ -3,6 +3,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,7 @@ import (
 	"etcpve/agents/lxc/inuse"
 	"etcpve/agents/lxc/mounted"
 	"etcpve/agents/lxc/record"
+	"etcpve/agents/lxc/settings"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/guest"
@@ -160,6 +162,9 @@ func (n Node) ShutdownForMove(ctx context.Context, j job.Job) error {
 	c, err := j.Load(ctx, j.VMID)
 	if err != nil {
 		return err
+	}
+	if err := cmp.Or(c.StartError(), n.CheckSettings(guestkit.AsStarted(c).Main)); err != nil {
+		return fmt.Errorf("%s would not start again: %w", j.Name(), err)
 	}
 	done, err := n.SkipLock(j.VMID, power.Stopped)
 	if err != nil {
@@ -335,3 +340,6 @@ func (Node) Travels() bool { return false }
 
 // HookOutput has what the containers' hookscripts have printed.
 func (n Node) HookOutput() guestkit.HookOutput { return guestkit.HookOutput(n.RunDir) }
+
+// CheckSettings implements readiness.SettingsChecker.
+func (Node) CheckSettings(s *guest.Section) error { return settings.CheckEssentials(s) }

@@ -180,12 +180,9 @@ func Build(c Container, n Node) (o Out, err error) {
 	if err != nil {
 		return o, &KeyError{"features", err}
 	}
-	maps, err := guest.IDMaps(s)
-	if err == nil {
-		err = cmp.Or(guest.CheckIDMaps(maps), checkKinds(maps))
-	}
+	maps, err := checkedIDMaps(s)
 	if err != nil {
-		return o, &KeyError{"lxc.idmap", err}
+		return o, err
 	}
 	id := strconv.FormatUint(uint64(c.VMID), 10)
 	o.add("lxc.cgroup.relative", "0")
@@ -230,6 +227,29 @@ func Build(c Container, n Node) (o Out, err error) {
 	o.add("lxc.hook."+Ended, n.Hook(Ended))
 	o.raw(s, n)
 	return o, nil
+}
+
+// ErrNoRoot refuses a container without a root volume.
+var ErrNoRoot = errors.New("rootfs: the container has no root volume")
+
+// CheckEssentials refuses settings with which no node can start a container.
+func CheckEssentials(s *guest.Section) error {
+	if !s.Has("rootfs") {
+		return ErrNoRoot
+	}
+	_, err := checkedIDMaps(s.Unfolded())
+	return err
+}
+
+func checkedIDMaps(s *guest.Section) ([]guest.IDMap, error) {
+	maps, err := guest.IDMaps(s)
+	if err == nil {
+		err = cmp.Or(guest.CheckIDMaps(maps), checkKinds(maps))
+	}
+	if err != nil {
+		return nil, &KeyError{"lxc.idmap", err}
+	}
+	return maps, nil
 }
 
 // checkKinds refuses ID maps that have only users, or only groups.
