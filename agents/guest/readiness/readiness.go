@@ -121,7 +121,7 @@ func (c *Checker) Check(ctx context.Context, files Files, running bool, inEffect
 	if changesState {
 		return f
 	}
-	checkSizes(config, files, &f)
+	c.checkSizes(ctx, config, files, &f)
 	if err := files.Record.CheckPrivilege(config); err != nil {
 		f.missing("unprivileged", err)
 	}

@@ -1,6 +1,8 @@
 package readiness
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -50,10 +52,10 @@ func checkRequests(files Files, running, changesState bool, f *Findings) {
 }
 
 // checkSizes reports each size= that is not the size of its volume.
-func checkSizes(c *guest.Config, files Files, f *Findings) {
+func (c *Checker) checkSizes(ctx context.Context, config *guest.Config, files Files, f *Findings) {
 	r := files.Record
-	growth := tracker.Growth(c, r)
-	for _, v := range guest.Volumes(c.Kind, c.Main) {
+	growth := tracker.Growth(config, r)
+	for _, v := range guest.Volumes(config.Kind, config.Main) {
 		m, _ := inventory.MentionOf(v)
 		known := r.Volumes[v.Volume]
 		asked, has := schema.FormatSize(m.Size), schema.FormatSize(known.Bytes)
@@ -63,14 +65,29 @@ func checkSizes(c *guest.Config, files Files, f *Findings) {
 			continue
 		case slices.Contains(growth, m):
 			reason = fmt.Sprintf("the volume is %s and will be grown to %s", has, asked)
+		case m.Size < known.Bytes && c.hasSize(ctx, v.Volume, m.Size):
+			continue
 		case m.Size < known.Bytes:
-			reason = fmt.Sprintf("size=%s has no effect: the volume is %s, and volumes cannot shrink; if you have shrunk it yourself, run '%s rescan'", asked, has, guestkit.Tool(c.Kind))
+			reason = fmt.Sprintf("size=%s has no effect: the volume is %s, and volumes cannot shrink; if you have shrunk it yourself, run '%s rescan'", asked, has, guestkit.Tool(config.Kind))
 		default:
-			reason = fmt.Sprintf("size=%s does not match the attached volume, which has %s; correct it, or run '%s resize %d %s %[1]s'", asked, has, guestkit.Tool(c.Kind), c.VMID, v.Key)
+			reason = fmt.Sprintf("size=%s does not match the attached volume, which has %s; correct it, or run '%s resize %d %s %[1]s'", asked, has, guestkit.Tool(config.Kind), config.VMID, v.Key)
 		}
 		f.pending = append(f.pending, reconcile.Pending{Key: edit.Size, Reason: v.Key + ": " + reason})
 	}
 }
+
+// hasSize asks the storage, because a volume may have been shrunk by hand since it was measured for the record.
+func (c *Checker) hasSize(ctx context.Context, volume string, want int64) bool {
+	return c.inspect(ctx, volume, func(ctx context.Context) error {
+		bytes, err := c.Catalog.LookUp(ctx, volume)
+		if err == nil && bytes != want {
+			return errOtherSize
+		}
+		return err
+	}) == nil
+}
+
+var errOtherSize = errors.New("the volume has another size")
 
 // checkLock reports a lock that no task holds, as one that came back with an older copy of the file.
 func (c *Checker) checkLock(config *guest.Config, f *Findings) {

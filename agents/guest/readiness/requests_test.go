@@ -1,0 +1,35 @@
+package readiness
+
+import (
+	"errors"
+	"os"
+	"testing"
+
+	"etcpve/agents/kit/guests/inventory"
+	"etcpve/agents/kit/host"
+	"etcpve/agents/storage"
+	"etcpve/cfs/format/guest"
+	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/pvefs"
+	"etcpve/plugins/storage/dir"
+)
+
+func TestASizeThatTheVolumeHasIsNotReported(t *testing.T) {
+	const volume = "one:100/vm-100-disk-0.raw"
+	tree, images := pvefs.At(t.TempDir()), t.TempDir()
+	if err := errors.Join(tree.Write(storage.File, []byte("dir: one\n\tpath "+images+"\n\tcontent images\n")), os.MkdirAll(images+"/images/100", 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	c := &Checker{Catalog: storage.Catalog{Tree: tree, Node: "n1", Run: host.System{}, Plugins: map[string]storage.Plugin{"dir": dir.Plugin{Run: host.System{}}}}}
+	config, _ := guest.Parse(layout.QEMU, 100, "scsi0: "+volume+",size=512K\n")
+	record := inventory.Record{Volumes: map[string]inventory.Volume{volume: {Bytes: 1 << 20, Listed: 1 << 20}}}
+	for bytes, findings := range map[int]int{1 << 20: 1, 512 << 10: 0} {
+		if err := os.WriteFile(images+"/images/100/vm-100-disk-0.raw", make([]byte, bytes), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		var f Findings
+		if c.checkSizes(t.Context(), config, Files{Config: config, Record: record}, &f); len(f.pending) != findings {
+			t.Errorf("a volume of %d bytes: got %v, want %d findings", bytes, f.pending, findings)
+		}
+	}
+}
