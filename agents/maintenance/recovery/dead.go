@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -34,6 +35,7 @@ func (o Options) checkSilent(ctx context.Context, node string) error {
 	if err != nil {
 		return err
 	}
+	hosts = slices.DeleteFunc(hosts, func(host string) bool { return net.ParseIP(host).IsLoopback() }) // this machine would answer
 	if address := firstListener(ctx, hosts, endpoint.Port, "22"); address != "" {
 		return fmt.Errorf("node '%s' has left the cluster, but still answers at %s and may run its guests; switch it off, or start its pmxcfs again", node, address)
 	}

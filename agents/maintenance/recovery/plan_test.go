@@ -65,15 +65,16 @@ func TestRunningGuestsSpreadOverTheNodes(t *testing.T) {
 
 func TestAListenerOnAnyLinkCounts(t *testing.T) {
 	hosts := []string{loopback.Address(1).String(), loopback.Address(2).String()}
-	if got := firstListener(t.Context(), hosts, "8006"); got != "" {
-		t.Fatalf("got the listener %s, want none", got)
-	}
-	listener, err := net.Listen("tcp", hosts[1]+":8006")
+	listener, err := net.Listen("tcp", hosts[1]+":0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer listener.Close()
-	if got := firstListener(t.Context(), hosts, "8006"); got != listener.Addr().String() {
+	port := fmt.Sprint(listener.Addr().(*net.TCPAddr).Port)
+	if got := firstListener(t.Context(), hosts[:1], port); got != "" {
+		t.Errorf("got the listener %s, want none", got)
+	}
+	if got := firstListener(t.Context(), hosts, port); got != listener.Addr().String() {
 		t.Errorf("got the listener %q, want %s", got, listener.Addr())
 	}
 }
