@@ -282,7 +282,7 @@ func (p env) methods(who *access.Authenticator, log *slog.Logger) []method.Metho
 		alerts.Table(p.Tree),
 		p.gitOps().Methods(),
 		maintenance.Table(p.maintenance(who, log)),
-		recovery.Table(recovery.Options{Tree: p.Tree, Node: p.Node, Logs: p.taskLogs(), Catalog: p.catalog(), Lacking: drives.Lacking, Use: p.use(who, log)}),
+		recovery.Table(recovery.Options{Tree: p.Tree, Node: p.Node, Logs: p.taskLogs(), Catalog: p.catalog(), Lacking: drives.Lacking}),
 	)
 }
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/http"
 	"strings"
 	"time"
 
@@ -35,9 +34,6 @@ type Options struct {
 
 	// Lacking returns the drives of a guest that a replicated copy does not have.
 	Lacking func(c *guest.Config, own replica.Copy, storages *section.Document) []string
-
-	// Use calls another method with the rights of a caller.
-	Use func(ctx context.Context, verb, path string, c *method.Call) (any, error)
 }
 
 // Table returns the methods. A recovery needs Sys.Console, as commands to HA do, because a wrong claim that
@@ -170,9 +166,19 @@ func (o Options) recoverGuest(ctx context.Context, c *method.Call, kind layout.K
 }
 
 func (o Options) activateCopy(ctx context.Context, r request) (any, error) {
-	call := *r.Call
-	call.Values, call.Lists, call.Given = schema.Values{"fenced": "1"}, nil, nil
-	return o.Use(ctx, http.MethodPost, fmt.Sprintf("/etcpve/nodes/%s/replication/%d/activate", r.target, r.guest.VMID), &call)
+	if err := r.May(method.Need{Path: "/vms/{vmid}", Privileges: []string{"VM.Replicate"}}); err != nil {
+		return nil, err
+	}
+	return o.askTarget(ctx, r, "copyactivate", map[string]string{"fenced": "1"})
+}
+
+// askTarget has the node that gets the guest run a task.
+func (o Options) askTarget(ctx context.Context, r request, taskType string, params map[string]string) (any, error) {
+	asking := task.Asking{Tree: o.Tree, Node: r.target, Line: r.Line}
+	if r.target == o.Node {
+		asking.LogDir = o.Logs
+	}
+	return asking.Answer(ctx, task.Request{Type: taskType, ID: fmt.Sprint(r.guest.VMID), User: r.Caller.String(), Params: params})
 }
 
 // restoreBackup is for root alone, because only the target could tell which settings the backup has.
@@ -191,9 +197,5 @@ func (o Options) restoreBackup(ctx context.Context, r request) (any, error) {
 	if power.IsOn(o.Tree, r.guest.VMID) {
 		params["start"] = "1"
 	}
-	asking := task.Asking{Tree: o.Tree, Node: r.target, Line: r.Line}
-	if r.target == o.Node {
-		asking.LogDir = o.Logs
-	}
-	return asking.Answer(ctx, task.Request{Type: guestkit.TaskType(r.guest.Kind, "restore"), ID: fmt.Sprint(r.guest.VMID), User: r.Caller.String(), Params: params})
+	return o.askTarget(ctx, r, guestkit.TaskType(r.guest.Kind, "restore"), params)
 }
