@@ -21,7 +21,9 @@ const noOwnWrite = "none"
 // result, the task or its repair has to call RunAgain, unless the guest has gone to another node.
 func (j Job) ShutDownToRestart(ctx context.Context, guest Stopper, timeout time.Duration, force bool) error {
 	note := "" // a backup task may have the note of its last guest
-	if power.IsOff(j.Tree, j.VMID) {
+	earlier := guest.Shutdowns().Current(j.VMID)
+	isRestarting := earlier != nil && earlier.Restarts // as after a second click on Reboot; this task takes that over
+	if power.IsOff(j.Tree, j.VMID) && !isRestarting {
 		note = noOwnWrite
 	}
 	if err := j.Keep(ownWriteKey, note); err != nil {
