@@ -18,9 +18,9 @@ import (
 	"etcpve/cfs/layout"
 )
 
-// RecoversFromKey names the dead node whose guest a restore replaces. Whoever sets it vouches that this node is
-// switched off. Such a restore deletes nothing, because the guest's volumes are newer than its backup, and it
-// gives the guest back to that node if it fails.
+// RecoversFromKey names the dead node whose guest a restore replaces. Set it only after the user has
+// confirmed that the dead node is switched off. Such a restore deletes nothing, because the guest's volumes are
+// newer than its backup. If it fails, the guest returns to the dead node.
 const RecoversFromKey = "recovers-from"
 
 // Where such a restore notes what its repair needs.

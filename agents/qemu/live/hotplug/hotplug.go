@@ -99,9 +99,9 @@ var carefree = []string{
 	"migrate_downtime", "migrate_speed", "unused", "digest", "use",
 }
 
-// Plan compares the configuration in effect with the desired one. Actions come
-// in the order of keys, what takes away before what adds. It plans each key alone, so
-// actions are safe only towards a result of nextstart.Hold.
+// Plan compares the configuration in effect with the desired one. Removals come
+// before additions, each in the order of their keys. Plan looks at one key at a time, so
+// desired must come from nextstart.Hold, which holds back changes that depend on each other.
 func Plan(running, desired cmdline.Config, live Live) (actions []Action, pending []Pending) {
 	p := planner{running: running, desired: desired, live: live, classes: desired.Hotplug()}
 	keys := map[string]bool{}
