@@ -33,7 +33,7 @@ func diskTypes() []Type {
 	named := func(name, text string, keys schema.Keys) Type {
 		return Type{Name: name, Text: text, ID: storageID("Name of the volume group, pool or directory.").Must(), Keys: keys, Extra: internal("name", "node")}
 	}
-	disk := schema.Keys{"disk": schema.Matching(`^/dev/[a-zA-Z0-9\/]+$`).Must().Help("The block device, such as /dev/sdb.")}
+	disk := schema.Keys{"disk": schema.Matching(`^/dev/[a-zA-Z0-9._:+/-]+$`).Must().Help("The block device, such as /dev/sdb.")}
 	resolved := schema.Keys{"disk": schema.Matching(`/dev/\S+`).Must().Help("The block device, such as /dev/sdb.")}
 	return []Type{
 		{Name: "wipedisk", Text: "Wipe a disk or partition.", Keys: disk, Extra: resolved.With(internal("uuid"))},
