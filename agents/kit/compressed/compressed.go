@@ -15,29 +15,30 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
-	"github.com/ulikunitz/xz"
 
+	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/host"
 )
 
 // HeadSize is how many bytes tell the compression.
 const HeadSize = 6
 
-// A compression has a program, a decoder in Go, or both.
+// A compression has a program, and may have a decoder in Go.
 type compression struct {
 	ending, mark string
-	program      string // has the name of its Debian package
+	command      string // the program and its options
+	debian       string // the package of the program
 	decoder      func(io.Reader) (io.Reader, error)
 }
 
 var all = []compression{
-	{"gz", "\x1f\x8b", "gzip", func(r io.Reader) (io.Reader, error) { return gzip.NewReader(r) }},
-	{"zst", "\x28\xb5\x2f\xfd", "zstd", func(r io.Reader) (io.Reader, error) {
+	{"gz", "\x1f\x8b", "gzip", "gzip", func(r io.Reader) (io.Reader, error) { return gzip.NewReader(r) }},
+	{"zst", "\x28\xb5\x2f\xfd", "zstd", "zstd", func(r io.Reader) (io.Reader, error) {
 		return zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(1<<30))
 	}},
-	{"bz2", "BZh", "bzip2", func(r io.Reader) (io.Reader, error) { return bzip2.NewReader(r), nil }},
-	{"lzo", "\x89LZO", "lzop", nil},
-	{"xz", "\xfd7zXZ\x00", "", func(r io.Reader) (io.Reader, error) { return xz.NewReader(r) }},
+	{"bz2", "BZh", "bzip2", "bzip2", func(r io.Reader) (io.Reader, error) { return bzip2.NewReader(r), nil }},
+	{"lzo", "\x89LZO", "lzop", "lzop", nil},
+	{"xz", "\xfd7zXZ\x00", "xz --threads=0 --memlimit-decompress=1GiB --memlimit-mt-decompress=128MiB", "xz-utils", nil},
 }
 
 // Endings returns those of the names of compressed files, without the dot.
@@ -74,7 +75,7 @@ func Open(ctx context.Context, from io.Reader) (plain io.Reader, stop func(), er
 	return open(ctx, from, false)
 }
 
-// OpenLarge is Open by a program where there is one, which works while the caller does.
+// OpenLarge is Open by a program, which works while the caller does.
 func OpenLarge(ctx context.Context, from io.Reader) (plain io.Reader, stop func(), err error) {
 	return open(ctx, from, true)
 }
@@ -92,14 +93,16 @@ func open(ctx context.Context, from io.Reader, large bool) (plain io.Reader, sto
 	switch {
 	case c.ending == "":
 		return host.ReaderUntil(ctx, file), func() {}, nil
-	case c.program == "" || c.decoder != nil && !large:
+	case c.decoder != nil && !large:
 		plain, err = c.decoder(file)
 		return host.ReaderUntil(ctx, plain), func() {}, err
 	}
-	if _, err := exec.LookPath(c.program); err != nil {
-		return nil, nil, fmt.Errorf("is compressed, but the program '%s' to unpack it is missing: install the package %[1]s", c.program)
+	argv := append(strings.Fields(c.command), "-d", "-c")
+	if _, err := exec.LookPath(argv[0]); err != nil {
+		return nil, nil, fmt.Errorf("is compressed, but the program '%s' to unpack it is missing: install the package %s", argv[0], c.debian)
 	}
-	plain, stop = host.Pipe(ctx, blaming{}, host.Command{Argv: []string{c.program, "-d", "-c"}, Input: file})
+	// The input may come from any user, so the program can open no files.
+	plain, stop = host.Pipe(ctx, blaming{}, host.Command{Argv: argv, Input: file, Confine: &confine.Files{}, CleanEnv: true})
 	return plain, stop, nil
 }
 

@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"etcpve/agents/kit/confine"
 )
 
 type opener func(context.Context, io.Reader) (io.Reader, func(), error)
@@ -45,7 +47,7 @@ func TestEveryCompressionIsReadWholeOrNotAtAll(t *testing.T) {
 				continue
 			}
 			_, err := readAll(t, open, file[:len(file)/2])
-			if err == nil || name == "OpenLarge" && ending != "xz" && !strings.HasPrefix(causeOfTruncation(err), program) {
+			if err == nil || name == "OpenLarge" && !strings.HasPrefix(causeOfTruncation(err), program) {
 				t.Errorf("%s of half of %s: %v", name, program, err)
 			}
 		}
@@ -68,6 +70,21 @@ func TestAProgramThatFailsIsTheCause(t *testing.T) {
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 	if _, err := readAll(t, OpenLarge, []byte("\x89LZOmore")); !strings.Contains(causeOfTruncation(err), "it is broken") {
 		t.Errorf("%v", err)
+	}
+}
+
+func TestAProgramCannotOpenFiles(t *testing.T) {
+	if err := confine.Unavailable(); err != nil {
+		t.Skip(err)
+	}
+	dir, secret := t.TempDir(), filepath.Join(t.TempDir(), "secret")
+	err := errors.Join(os.WriteFile(secret, []byte("password"), 0o600), os.WriteFile(filepath.Join(dir, "xz"), []byte("#!/bin/sh\ncat "+secret+"\n"), 0o755))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	if text, err := readAll(t, Open, []byte("\xfd7zXZ\x00more")); len(text) > 0 || !strings.Contains(causeOfTruncation(err), "Permission denied") {
+		t.Errorf("the program has read %q, with the error %v", text, err)
 	}
 }
 

@@ -22,12 +22,12 @@ const Confined = "PVEAGENT_CONFINED"
 // bus is where systemd is asked for one.
 const bus = "/run/dbus/system_bus_socket"
 
-// modest are the programs that need no more than the agents may themselves. They are
-// called often, and a service costs some 20 ms. What makes or activates logical volumes is not
-// among them: it loads the kernel's module for their kind.
-var modest = strings.Fields(`cat ceph chattr dd ebtables ebtables-restore ebtables-save getent gzip ip6tables ip6tables-restore ip6tables-save
+// confinedPrograms need no more rights than the agents have. They are called often, and a service
+// costs some 20 ms. Programs that create or activate logical volumes are not among them, because
+// they load kernel modules.
+var confinedPrograms = strings.Fields(`cat ceph chattr dd ebtables ebtables-restore ebtables-save getent gzip ip6tables ip6tables-restore ip6tables-save
 	ipset iptables iptables-restore iptables-save iscsi-ls lvextend lvremove lvrename lvs lzop ovs-vsctl
-	pvs qemu-img qemu-nbd rpcinfo rrdtool showmount smbclient ssh stat systemctl systemd-run udevadm vgs vgscan zstd`)
+	pvs qemu-img qemu-nbd rpcinfo rrdtool showmount smbclient ssh stat systemctl systemd-run udevadm vgs vgscan xz zstd`)
 
 // apart reports whether a command gets a service of its own.
 func (c Command) apart() bool { return !c.isModest() && hasServices() }
@@ -50,7 +50,7 @@ func (c Command) isModest() bool {
 	case "iscsiadm": // loads the kernel's modules, but for sessions that are there
 		return slices.Contains(c.Argv, "session")
 	}
-	return slices.Contains(modest, c.Argv[0])
+	return slices.Contains(confinedPrograms, c.Argv[0])
 }
 
 // service returns the command that has systemd run c, and the name of its unit. A
