@@ -52,6 +52,7 @@ func (arrivals) Join(ctx context.Context, j job.Job, c *tunnel.Conn, ask string)
 	if ask == move.AskDisk {
 		return c.Join(local)
 	}
+	livecopy.EnlargeBuffer(local)
 	if err = c.Send(struct{}{}); err == nil {
 		err = c.Deliver(stateConn{local, state.WithoutPrivateSection(local)})
 	}

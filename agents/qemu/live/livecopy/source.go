@@ -221,7 +221,7 @@ func (e End) Send(ctx context.Context, c *guest.Config, accel string, limit int6
 			return err
 		}
 	}
-	if err := e.talk(ctx, "migrate", map[string]any{"uri": "unix:" + e.out(Memory)}, nil); err != nil {
+	if err := e.startSending(ctx); err != nil {
 		return err
 	}
 	if err := e.awaitState(ctx, "pre-switchover", still); err != nil {

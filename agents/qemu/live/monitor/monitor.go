@@ -159,6 +159,16 @@ func (m *Monitor) Run(ctx context.Context, command string, args, result any) err
 	return err
 }
 
+// PassSocket gives QEMU a copy of a socket, which one later command can use as "fd:NAME".
+func (m *Monitor) PassSocket(ctx context.Context, name string, conn *net.UnixConn) error {
+	file, err := conn.File()
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	return m.run(ctx, "getfd", map[string]any{"fdname": name}, nil, file)
+}
+
 var touchAllDisks = []string{"query-named-block-nodes", "query-block", "migrate"}
 
 // run executes a command, and sends a file along if there is one.
