@@ -30,12 +30,9 @@ const (
 func (d domain) disks() []method.Method {
 	const at = " /nodes/{node}/disks"
 	device := tasks.Parameters(wipeTask)
-	begin := func(kind string) func(context.Context, *method.Call) (any, error) {
+	begin := func(kind string, find func(context.Context, string) (block, error)) func(context.Context, *method.Call) (any, error) {
 		return func(ctx context.Context, c *method.Call) (any, error) {
-			b, err := d.device(ctx, c.Values["disk"])
-			if err == nil {
-				err = b.free(kind == initTask)
-			}
+			b, err := find(ctx, c.Values["disk"])
 			if err != nil {
 				return nil, err
 			}
@@ -52,8 +49,8 @@ func (d domain) disks() []method.Method {
 			}},
 		{At: "GET" + at + "/smart", Text: "Show the SMART health data of a disk.", OnNode: true, Needs: method.On("/", "Sys.Audit"), Do: d.smart,
 			Keys: device.With(schema.Keys{"healthonly": schema.Bool().Help("Return only the overall health status.")})},
-		{At: "PUT" + at + "/wipedisk", Text: "Wipe a disk or partition. All data on it is lost.", OnNode: true, For: method.Root, Do: begin(wipeTask), Keys: device},
-		{At: "POST" + at + "/initgpt", Text: "Initialize an unused disk with a GPT partition table.", OnNode: true, Needs: method.On("/", "Sys.Modify"), Do: begin(initTask),
+		{At: "PUT" + at + "/wipedisk", Text: "Wipe a disk or partition. All data on it is lost.", OnNode: true, For: method.Root, Do: begin(wipeTask, d.wipeable), Keys: device},
+		{At: "POST" + at + "/initgpt", Text: "Initialize an unused disk with a GPT partition table.", OnNode: true, Needs: method.On("/", "Sys.Modify"), Do: begin(initTask, d.emptyDevice),
 			Keys: tasks.Parameters(initTask)},
 	}
 }
@@ -75,10 +72,10 @@ type block struct {
 // virtualDisk matches the devices that lsblk calls disks, but that are memory or the volumes of guests.
 var virtualDisk = lazyregexp.New(`^(zram|ram|zd|rbd|nbd|drbd)\d`)
 
-// blocks are the node's disks.
-func (d domain) blocks(ctx context.Context) ([]block, error) {
+// lsblk returns these devices, or else all.
+func (d domain) lsblk(ctx context.Context, paths ...string) ([]block, error) {
 	columns := "NAME,PATH,TYPE,MODEL,SERIAL,VENDOR,WWN,TRAN,FSTYPE,PTTYPE,PARTTYPENAME,PARTLABEL,SIZE,ROTA,MOUNTPOINTS"
-	out, err := d.Run.Run(ctx, host.Command{Argv: []string{"lsblk", "--json", "--bytes", "--output", columns}})
+	out, err := d.Run.Run(ctx, host.Command{Argv: append([]string{"lsblk", "--json", "--bytes", "--output", columns}, paths...)})
 	if err != nil {
 		return nil, err
 	}
@@ -86,8 +83,17 @@ func (d domain) blocks(ctx context.Context) ([]block, error) {
 	if err := json.Unmarshal(out, &said); err != nil {
 		return nil, fmt.Errorf("lsblk: %w", err)
 	}
+	return said.BlockDevices, nil
+}
+
+// blocks are the node's disks.
+func (d domain) blocks(ctx context.Context) ([]block, error) {
+	all, err := d.lsblk(ctx)
+	if err != nil {
+		return nil, err
+	}
 	namespaces := lun.Machine{Root: d.root()}.Namespaces()
-	all := slices.DeleteFunc(said.BlockDevices, func(b block) bool {
+	all = slices.DeleteFunc(all, func(b block) bool {
 		isDisk := (b.Type == "disk" || b.Type == "loop") && b.Size > 0 // unlike a DVD or an empty loop device
 		isRemote := b.Tran == "iscsi" || slices.ContainsFunc(namespaces, func(l lun.LUN) bool { return l.Device == b.Name })
 		isVolume := virtualDisk.MatchString(b.Name) || isRemote // a guest of any node may have a LUN
@@ -150,6 +156,15 @@ func (d domain) device(ctx context.Context, path string) (block, error) {
 		}
 	}
 	return block{}, method.BadParameter(map[string]string{"disk": fmt.Sprintf("'%s' is not a disk of this node", path)})
+}
+
+// emptyDevice returns the disk or partition at a path, unless it has data or is in use.
+func (d domain) emptyDevice(ctx context.Context, path string) (block, error) {
+	b, err := d.device(ctx, path)
+	if err != nil {
+		return b, err
+	}
+	return b, b.free(true)
 }
 
 // mounted reports whether something on it is mounted.
@@ -246,35 +261,9 @@ func (b block) record() method.Record {
 	return r
 }
 
-// wipe removes from a device what says how to read it, from its partitions first. The
-// kernel refuses that for what is in use.
-func (d domain) wipe(ctx context.Context, r task.Request, log *task.Log) error {
-	b, err := d.device(ctx, r.Params["disk"])
-	if err == nil {
-		err = b.free(false)
-	}
-	if err != nil {
-		return err
-	}
-	argv := []string{"wipefs", "--all"}
-	for _, part := range b.Children {
-		argv = append(argv, part.Path)
-	}
-	if err := d.told(ctx, log, host.Command{Argv: append(argv, b.Path)}); err != nil {
-		return err
-	}
-	if len(b.Children) == 0 {
-		return nil
-	}
-	return d.told(ctx, log, host.Command{Argv: []string{"blockdev", "--rereadpt", b.Path}})
-}
-
 // initialize writes a partition table.
 func (d domain) initialize(ctx context.Context, r task.Request, log *task.Log) error {
-	b, err := d.device(ctx, r.Params["disk"])
-	if err == nil {
-		err = b.free(true)
-	}
+	b, err := d.emptyDevice(ctx, r.Params["disk"])
 	if err != nil {
 		return err
 	}

@@ -27,6 +27,11 @@ func (d domain) mappedLUN(ctx context.Context, path string) (l sanLUN, found boo
 	if !strings.HasPrefix(path, "/dev/mapper/") && !strings.HasPrefix(path, "/dev/disk/by-id/dm-uuid-mpath-") {
 		return l, false, nil
 	}
+	return d.findLUN(ctx, path)
+}
+
+// findLUN returns the LUN or NVMe namespace that a path names.
+func (d domain) findLUN(ctx context.Context, path string) (l sanLUN, found bool, err error) {
 	answer, err := d.Use(ctx, "GET", "/nodes/"+d.Node+"/san/luns", &method.Call{Caller: method.Administrator, Rights: method.All{}})
 	if err != nil {
 		return l, false, err
@@ -53,6 +58,10 @@ func (d domain) checkEmptyLUN(ctx context.Context, l sanLUN) error {
 	if use := cmp.Or(l.Storage, l.Process, b.used(), b.PTType); use != "" {
 		return fmt.Errorf("LUN %s is already in use (%s)", l.WWID, use)
 	}
+	return d.checkNoGuestNames(l)
+}
+
+func (d domain) checkNoGuestNames(l sanLUN) error {
 	v := view.Of(d.Tree)
 	guests, err := v.Guests()
 	if err != nil {
