@@ -264,7 +264,7 @@ func (w *work) mounts(ctx context.Context, snapshot string) (all []hold.Mount, e
 			return nil, fmt.Errorf("%s: %w", v.Key, err)
 		}
 		options := hold.ReadOnly(snapshot != "" && !info.IsDir())
-		all = append(all, hold.Mount{Key: v.Key, Source: path, Target: v.Options["mp"], Directory: info.IsDir(), Options: options, Owners: owners})
+		all = append(all, hold.Mount{Key: v.Key, Source: path, Target: v.Options["mp"], Directory: info.IsDir(), Options: options, Owners: owners, ReadOnce: true})
 	}
 	return all, nil
 }

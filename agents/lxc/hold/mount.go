@@ -27,9 +27,13 @@ func (m Mount) at(ctx context.Context, dir string) error {
 		return err
 	}
 	if !m.Directory {
-		err := loop.Mount(ctx, m.Source, dir, m.Options...)
+		mount := loop.Mount
+		if m.ReadOnce {
+			mount = loop.MountDirect
+		}
+		err := mount(ctx, m.Source, dir, m.Options...)
 		if err != nil && slices.Contains(m.Options, "ro") && m.replay(ctx, dir) == nil {
-			err = loop.Mount(ctx, m.Source, dir, m.Options...)
+			err = mount(ctx, m.Source, dir, m.Options...)
 		}
 		if err != nil {
 			return err

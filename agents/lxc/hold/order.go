@@ -53,6 +53,7 @@ type Mount struct {
 	Owners    []guest.IDMap // ids on the disk and on the node, if they are not the same
 	KeepAttrs bool          // the root of what is mounted takes owner and mode of what it covers
 	Late      bool          // at the start it is mounted after liblxc's own mounts, not before them
+	ReadOnce  bool          `json:",omitzero"` // a backup reads it, so its image need not be cached
 
 	follows bool // what the node mounts below Source later shows up in it
 	locked  bool // the container cannot remove its options

@@ -23,8 +23,23 @@ var shares = []uint32{unix.NFS_SUPER_MAGIC, unix.CIFS_SUPER_MAGIC, unix.SMB2_SUP
 
 // Mount mounts a device or a file at a directory of the calling thread's namespace.
 func Mount(ctx context.Context, source, dir string, options ...string) error {
+	return mount(ctx, source, dir, isOnShare(source), options)
+}
+
+// MountDirect is Mount for a caller that reads each file once. An image file bypasses the page cache,
+// which would otherwise hold all data twice.
+func MountDirect(ctx context.Context, source, dir string, options ...string) error {
+	return mount(ctx, source, dir, true, options)
+}
+
+func isOnShare(path string) bool {
+	var fs unix.Statfs_t
+	return unix.Statfs(path, &fs) == nil && slices.Contains(shares, uint32(fs.Type))
+}
+
+func mount(ctx context.Context, source, dir string, direct bool, options []string) error {
 	if info, err := os.Stat(source); err == nil && info.Mode().IsRegular() {
-		if device, ok := uncached(source, slices.Contains(options, "ro")); ok {
+		if device, ok := uncached(source, direct, slices.Contains(options, "ro")); ok {
 			defer device.Close()
 			source = device.Name()
 		} else {
@@ -39,11 +54,10 @@ func Mount(ctx context.Context, source, dir string, options ...string) error {
 	return err
 }
 
-// uncached returns a new device for a file of a share. All else is left to mount(8): it takes
-// the device that a file has already, makes do with reading, or says what is wrong.
-func uncached(path string, readOnly bool) (device *os.File, ok bool) {
-	var fs unix.Statfs_t
-	if unix.Statfs(path, &fs) != nil || !slices.Contains(shares, uint32(fs.Type)) || Has(path) {
+// uncached returns a new device with direct I/O, if that is wanted and possible. Otherwise mount(8)
+// takes the device that the file has already, makes one, or says what is wrong.
+func uncached(path string, wanted, readOnly bool) (device *os.File, ok bool) {
+	if !wanted || Has(path) {
 		return nil, false
 	}
 	device, err := attach(path, readOnly)

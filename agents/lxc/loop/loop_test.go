@@ -1,6 +1,7 @@
 package loop
 
 import (
+	"context"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,6 +14,20 @@ import (
 
 // TestAFileOfAShareHasOneDeviceWithoutACache takes the file system of the test for a share.
 func TestAFileOfAShareHasOneDeviceWithoutACache(t *testing.T) {
+	var fs unix.Statfs_t
+	if err := unix.Statfs("/var/tmp", &fs); err != nil {
+		t.Fatal(err)
+	}
+	defer func(real []uint32) { shares = real }(shares)
+	shares = []uint32{uint32(fs.Type)}
+	checkOneDirectDevice(t, Mount)
+}
+
+func TestAFileThatIsReadOnceHasOneDeviceWithoutACache(t *testing.T) {
+	checkOneDirectDevice(t, MountDirect)
+}
+
+func checkOneDirectDevice(t *testing.T, mount func(ctx context.Context, source, dir string, options ...string) error) {
 	if err := unix.Access("/dev/loop-control", unix.W_OK); err != nil {
 		t.Skip(err)
 	}
@@ -25,16 +40,12 @@ func TestAFileOfAShareHasOneDeviceWithoutACache(t *testing.T) {
 	dir, err := os.MkdirTemp("/var/tmp", "loop-") // which is on a disk
 	must(err)
 	defer os.RemoveAll(dir)
-	var fs unix.Statfs_t
-	must(unix.Statfs(dir, &fs))
-	defer func(real []uint32) { shares = real }(shares)
-	shares = []uint32{uint32(fs.Type)}
 	image := filepath.Join(dir, "image")
 	must(exec.Command("mkfs.ext4", "-q", "-O", "mmp", image, "16M").Run())
 
 	places := []string{t.TempDir(), t.TempDir()}
 	for _, at := range places {
-		must(Mount(t.Context(), image, at, "noatime"))
+		must(mount(t.Context(), image, at, "noatime"))
 		defer unix.Unmount(at, unix.MNT_DETACH)
 	}
 	out, err := exec.Command("losetup", "--noheadings", "--raw", "--output", "DIO,AUTOCLEAR", "--associated", image).Output()
