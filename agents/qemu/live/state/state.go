@@ -102,7 +102,7 @@ func (s *Saving) serve(to string) error {
 		conn, err := listener.Accept()
 		listener.Close()
 		if err == nil {
-			err = writeOut(file, conn)
+			err = writeOut(fileVolume{file}, conn)
 			conn.Close()
 		}
 		close(s.ended)

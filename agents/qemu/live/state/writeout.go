@@ -5,34 +5,49 @@ import (
 	"io"
 	"os"
 
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 )
 
-// window is how many bytes of a state are handed to the disk at once.
-const window = 8 << 20
+// window is how many bytes of a state are synced at once.
+const window = 16 << 20
 
-// windowsBehind is how many of them may be on their way.
-const windowsBehind = 4
+// A volume is the file or device that takes a state.
+type volume interface {
+	io.Writer
+	// syncWindow returns when all that was written is durable. The last window begins at offset.
+	syncWindow(offset int64) error
+}
 
-// writeOut copies a stream into a file, and has the disk take it as it arrives. Otherwise gigabytes
-// would wait in the page cache, and the snapshots of the paused guest's disks would wait for them.
-// The caller still has to sync the file.
-func writeOut(file *os.File, from io.Reader) error {
-	const andWait = unix.SYNC_FILE_RANGE_WAIT_BEFORE | unix.SYNC_FILE_RANGE_WRITE | unix.SYNC_FILE_RANGE_WAIT_AFTER
-	fd := int(file.Fd())
-	for at := int64(0); ; at += window {
-		if _, err := io.CopyN(file, from, window); errors.Is(err, io.EOF) {
-			return nil
-		} else if err != nil {
+// writeOut copies a stream into a volume, and syncs each window while it writes the next. So at most two
+// windows wait in the page cache or in the device's write cache. The snapshots of the guest's disks flush
+// those caches while the guest is paused, and would otherwise wait for gigabytes.
+//
+// The caller still has to sync the last window.
+func writeOut(to volume, from io.Reader) error {
+	var syncing errgroup.Group
+	buffer := make([]byte, 256<<10)
+	for offset := int64(0); ; offset += window {
+		n, err := io.CopyBuffer(to, io.LimitReader(from, window), buffer)
+		if err := errors.Join(err, syncing.Wait()); err != nil { // the kernel reports a failed write only once
 			return err
 		}
-		err := unix.SyncFileRange(fd, at, window, unix.SYNC_FILE_RANGE_WRITE)
-		if old := at - windowsBehind*window; err == nil && old >= 0 {
-			err = unix.SyncFileRange(fd, old, window, andWait)
-			_ = unix.Fadvise(fd, old, window, unix.FADV_DONTNEED) // a hint: the memory is the guests'
+		if n < window {
+			return nil
 		}
-		if err != nil && !errors.Is(err, unix.ENOSYS) { // the kernel reports a failed write only once
-			return &os.PathError{Op: "write", Path: file.Name(), Err: err}
-		}
+		syncing.Go(func() error { return to.syncWindow(offset) })
 	}
+}
+
+type fileVolume struct{ file *os.File }
+
+func (v fileVolume) Write(p []byte) (int, error) { return v.file.Write(p) }
+
+func (v fileVolume) syncWindow(offset int64) error {
+	fd := int(v.file.Fd())
+	if err := unix.Fdatasync(fd); err != nil {
+		return &os.PathError{Op: "write", Path: v.file.Name(), Err: err}
+	}
+	_ = unix.Fadvise(fd, offset, window, unix.FADV_DONTNEED) // only a hint: the guests need the memory
+	return nil
 }
