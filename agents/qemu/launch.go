@@ -82,7 +82,7 @@ func (a *Agent) start(ctx context.Context, vmid uint32, action Action) error {
 		}
 	}
 	if err := a.Bitmaps.For(vmid).Restore(ctx, a.talker(vmid), d.Config, marks); err != nil {
-		a.Log.Warn("cannot restore the dirty bitmaps, so the next replication run compares the disks", "vmid", vmid, "err", err)
+		a.Log.Warn("cannot restore the dirty bitmaps, so the next backup or replication run reads the whole disks", "vmid", vmid, "err", err)
 	}
 	if err := wish.Err(); err != nil { // a VM that has just begun to boot would not hear its power button
 		return a.failStart(ctx, vmid, action, err)

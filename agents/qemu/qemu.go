@@ -80,7 +80,7 @@ type Options struct {
 	Ports   apply.Ports           // default: those of the node
 	Log     *slog.Logger
 
-	Bitmaps   bitmaps.Keeper     // of replicated VMs
+	Bitmaps   bitmaps.Keeper     // of stopped VMs
 	TaskList  *tasklist.Recorder // lists what power files have caused; may be nil
 	Readiness *readiness.Checker // finds what a start would miss; nil does not look
 
@@ -172,6 +172,9 @@ func (a *Agent) newLoop() *reconcile.Loop {
 
 // Run works until ctx ends. The VMs go on without it.
 func (a *Agent) Run(ctx context.Context) error {
+	if err := a.Bitmaps.Backups.NoteBoot(); err != nil {
+		a.Log.Warn("cannot keep dirty bitmaps, so backups read the whole disks of a VM that was stopped", "err", err)
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	var aside sync.WaitGroup
 	aside.Go(func() { a.boot.Run(ctx, func(vmid uint32) error { return a.wake(ctx, vmid) }) })

@@ -17,9 +17,9 @@ func guests(ctx context.Context, p env, args []string) int {
 	var err error
 	switch {
 	case len(args) == 1 && args[0] == "start":
-		err = boot.Stay()
+		err = errors.Join(boot.Stay(), p.bitmaps().Backups.NoteShutdown(false))
 	case len(args) == 1 && args[0] == "stop":
-		err = errors.Join(isThere(p.Tree), boot.Leave(ctx, p.kinds(log).Runs))
+		err = errors.Join(isThere(p.Tree), boot.Leave(ctx, p.kinds(log).Runs), p.bitmaps().Backups.NoteShutdown(true))
 	default:
 		fmt.Fprintln(os.Stderr, "usage: pveagent guests start|stop")
 		return 2

@@ -13,7 +13,6 @@ import (
 	ctreplicate "etcpve/agents/lxc/replicate"
 	ctverbs "etcpve/agents/lxc/verbs"
 	"etcpve/agents/qemu/live/bitmaps"
-	"etcpve/agents/qemu/live/fleece"
 	"etcpve/agents/qemu/migrate"
 	vmreplicate "etcpve/agents/qemu/replicate"
 	"etcpve/agents/replication"
@@ -30,10 +29,11 @@ func (p env) replicationDirs() (state, logs string) {
 	return filepath.Join(p.Run, "replication"), filepath.Join(p.Run, "replicate")
 }
 
-// bitmaps keeps the dirty bitmaps of replicated VMs while they are stopped.
+// bitmaps keeps the dirty bitmaps of VMs while they are stopped.
 func (p env) bitmaps() bitmaps.Keeper {
 	dir, _ := p.replicationDirs()
-	return bitmaps.Keeper{Dir: dir, Path: p.catalog().Path, Create: fleece.CreateEmpty}
+	backups := bitmaps.BackupStore{Dir: filepath.Join(filepath.Dir(dir), "backup-bitmaps"), RunDir: p.guestRun(), Catalog: p.catalog()}
+	return bitmaps.Keeper{Dir: dir, Path: p.catalog().Path, Backups: backups}
 }
 
 // replication describes how this node replicates its guests.

@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/kit/confine"
 	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/pcilayout"
+	"etcpve/agents/qemu/live/bitmaps"
 	"etcpve/agents/qemu/live/fleece"
 	"etcpve/agents/qemu/live/storagedaemon"
 	"etcpve/agents/qemu/machine/cmdline"
@@ -37,7 +38,10 @@ type disk struct {
 	pushed  bool   // QEMU writes it to the agent, and exports nothing
 	isRead  bool   // all of it is in the backup
 
-	unread chunkSet // of a copy into a datastore that has begun; nil before
+	wasChanged bool // another program wrote to it while the separate process was reading it
+
+	unread chunkSet      // of a copy into a datastore that has begun; nil before
+	stamp  bitmaps.Stamp // of its files before the separate process opened them, for a datastore; "" if they have none
 
 	storesZeros bool  // the guest's zeros are written as data, so they cannot be told from lost data
 	shrunkFrom  int64 // its earlier size in bytes, if checkSizes has found it smaller
@@ -125,6 +129,7 @@ func (w *work) open(ctx context.Context, volumes []disk) error {
 		if err != nil {
 			return err
 		}
+		w.stamp(ctx, d.Key, b)
 		shared, e1 := storagedaemon.SharedVolume(cmdline.NodeName(d.Key), b)
 		probe, e2 := storagedaemon.Volume(probePrefix+d.Key, b, true)
 		if err := errors.Join(e1, e2); err != nil {

@@ -275,6 +275,9 @@ func (w *work) restart(ctx context.Context) error {
 	staysOff := w.IsStopRequested()
 	w.Log.Printf("starting guest")
 	err = w.power().Become(ctx, state.Paused, w.vm.StartTimeout(w.VMID), "prelaunch")
+	if unlock, err := w.Lock(ctx, w.VMID); err == nil { // the agent has it until it has restored the dirty bitmaps
+		unlock()
+	}
 	if staysOff { // the agent ends this QEMU when the backup has unlocked the VM
 		err = errors.Join(err, w.vm.Power(context.WithoutCancel(ctx), w.VMID, state.Stopped))
 	}
@@ -342,6 +345,7 @@ func (w *work) prepare(ctx context.Context) ([]*fleece.Disk, error) {
 			d.Size = sizes[d.Node]
 			d.shown = w.moment.Shown(d.Key)
 			seen = append(seen, &d.Disk)
+			w.track(ctx, *d)
 		}
 	}
 	w.allocFleecing(ctx)

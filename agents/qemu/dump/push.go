@@ -30,7 +30,7 @@ func (w *work) push(ctx context.Context, image *datastore.Image, d disk, workers
 	if err != nil {
 		return errors.Join(err, pipeline.Close())
 	}
-	err = w.moment.Push(ctx, d.Disk, image.Based(), socket, w.limit(d), w.watch(ctx, p.tell(d.Size)))
+	err = w.moment.Push(ctx, d.Disk, image.Based() && d.Known, socket, w.limit(d), w.watch(ctx, p.tell(d.Size)))
 	if err := cmp.Or(stop(), pipeline.Close(), server.Err(), err); err != nil {
 		return err
 	}

@@ -155,6 +155,9 @@ func (w *work) handOver(ctx context.Context) error {
 		if d.Size != before[i].Size {
 			return fmt.Errorf("the start of the VM has changed the size of %s", d.Key)
 		}
+		if !d.own && d.stamp != "" && !w.vm.Bitmaps.Backups.HasStamp(ctx, d.volume, d.stamp) {
+			w.disks[i].wasChanged = true
+		}
 	}
 	w.release(hold.Halt)
 	return nil

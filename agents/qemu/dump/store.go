@@ -22,8 +22,8 @@ import (
 	"etcpve/cfs/format/render"
 )
 
-// Store writes the VM that a task is about into a snapshot of a datastore. Of a VM that has
-// run since its last backup there, only what was written meanwhile is read.
+// Store writes the VM that a task is about into a snapshot of a datastore. It reads only what was
+// written since the last backup there, if that is known.
 func Store(ctx context.Context, j job.Job, o job.Backup, to *datastore.Backup) error {
 	w := start(j, o)
 	prepare := func(d *disk) {
@@ -102,13 +102,19 @@ func (w *work) serve(ctx context.Context) error {
 
 // image copies a disk: what has changed, if that is known.
 func (w *work) image(ctx context.Context, to *datastore.Backup, d *disk, p *progress) error {
+	saved := w.savedChanges(ctx, *d)
+	isKnown := d.Known || saved != nil
 	var since *datastore.Digest
-	if last, ok := to.Last(ctx, d.device+".img"); ok && d.Known && last.String() == d.Since {
+	if last, ok := to.Last(ctx, d.device+".img"); ok && isKnown && last.String() == d.Since {
 		since = &last
 	}
 	image, err := to.Image(ctx, d.device+".img", d.Size, since)
 	if err != nil {
 		return err
+	}
+	if saved != nil && image.Based() {
+		d.unread = saved
+		w.sayDirty(image, *d, saved.bytes(d.Size))
 	}
 	if err = w.fill(ctx, image, d, p); errors.Is(err, errStarted) {
 		if err = w.handOver(ctx); err == nil {
@@ -123,13 +129,13 @@ func (w *work) image(ctx context.Context, to *datastore.Backup, d *disk, p *prog
 	}
 	ctx = context.WithoutCancel(ctx)
 	sum, err := image.Close(ctx)
-	if err != nil || d.own {
+	if err == nil && !d.own {
+		err = w.moment.Whole(ctx)
+	}
+	if err != nil {
 		return err
 	}
-	if err := w.moment.Whole(ctx); err != nil {
-		return err
-	}
-	if err := w.moment.Remember(ctx, d.Disk, sum.String()); err != nil {
+	if err := w.remember(ctx, *d, sum.String()); err != nil {
 		w.Log.Warnf("%s: the next backup will read the whole disk instead of being incremental: %s", d.Key, err)
 	}
 	return nil
@@ -198,10 +204,10 @@ func (w *work) chunks(ctx context.Context, source *blockreader.Disk, image *data
 	if image.Based() {
 		about, wanted = fleece.Changed, func(flags uint32) bool { return flags&dirty != 0 }
 	}
-	chunks := make(chunkSet, image.Len()/8+1)
+	chunks := newChunkSet(d.Size)
 	err := source.Areas(about, func(offset, size int64, flags uint32) {
-		for n := offset / index.ChunkSize; wanted(flags) && n*index.ChunkSize < offset+size; n++ {
-			chunks[n/8] |= 1 << (n % 8)
+		if wanted(flags) {
+			chunks.add(offset, size)
 		}
 	})
 	for n := 0; n < image.Len() && err == nil && !image.Based(); n++ {
@@ -218,6 +224,15 @@ func (w *work) chunks(ctx context.Context, source *blockreader.Disk, image *data
 
 // A chunkSet has a bit for each chunk of a disk.
 type chunkSet []byte
+
+func newChunkSet(diskSize int64) chunkSet { return make(chunkSet, diskSize/index.ChunkSize/8+1) }
+
+// add adds the chunks that have a part of a range of the disk.
+func (c chunkSet) add(offset, size int64) {
+	for n := offset / index.ChunkSize; n*index.ChunkSize < offset+size; n++ {
+		c[n/8] |= 1 << (n % 8)
+	}
+}
 
 func (c chunkSet) has(n int) bool { return c[n/8]>>(n%8)&1 != 0 }
 

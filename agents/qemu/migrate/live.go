@@ -16,7 +16,6 @@ import (
 	"etcpve/agents/kit/tunnel"
 	"etcpve/agents/qemu"
 	"etcpve/agents/qemu/live/bitmaps"
-	"etcpve/agents/qemu/live/fleece"
 	"etcpve/agents/qemu/live/hotplug/apply"
 	"etcpve/agents/qemu/live/livecopy"
 	"etcpve/agents/qemu/live/monitor"
@@ -121,7 +120,7 @@ func (l live) Send(ctx context.Context, m *move.Move) error {
 	if vm.Channels, err = l.wake(ctx, m, disks); err != nil {
 		return err
 	}
-	var marks []fleece.Marks
+	var marks []bitmaps.Marks
 	err = vm.WhileMirroring(ctx, livecopy.Mirrors{Drives: disks, Limit: m.Limit, Join: diskJoiner(m)}, func(ctx context.Context) error {
 		marks = vm.ListMarks(ctx, l.effect)
 		send := func(ctx context.Context, onPause func()) error { return l.sendState(ctx, m, vm, onPause) }
@@ -142,7 +141,7 @@ func (l live) Send(ctx context.Context, m *move.Move) error {
 
 // afterState is what follows the state of a VM.
 type afterState struct {
-	Marks []fleece.Marks `json:",omitempty"`
+	Marks []bitmaps.Marks `json:",omitempty"`
 }
 
 // sendState keeps the replicated disks close to their copies while the memory is sent, so that little is left for the pause.

@@ -19,10 +19,10 @@ func (p Node) awaitTPM(ctx context.Context, vmid uint32) {
 	_ = tpm.Hold(ctx, cmdline.TPMSocket(p.RunDir, vmid), func() error { return nil }) // the image's own lock still protects it
 }
 
-// end ends the QEMU of a VM, and keeps the dirty bitmaps of one that is replicated.
+// end ends the QEMU of a VM, and keeps its dirty bitmaps.
 func (p Node) end(ctx context.Context, vmid uint32, process host.Process, say func(format string, args ...any)) error {
 	defer p.awaitTPM(ctx, vmid)
-	if !p.Bitmaps.For(vmid).IsReplicated() {
+	if !p.Bitmaps.For(vmid).MayHaveBitmaps() {
 		return endProcess(ctx, process, say)
 	}
 	resume, e1 := p.PauseReplication(ctx, vmid)

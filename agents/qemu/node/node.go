@@ -34,7 +34,7 @@ type Node struct {
 	conf.Files
 	RunDir  string // of the node's VMs
 	Catalog storage.Catalog
-	Bitmaps bitmaps.Keeper // of replicated VMs
+	Bitmaps bitmaps.Keeper
 	Log     *slog.Logger
 
 	taskLog *task.Log // of the task that this copy works for, or nil

@@ -76,7 +76,7 @@ func TestBackupsInADatastore(t *testing.T) {
 	}
 	run("backup mode: stop", "creating Proxmox Backup Server archive 'vm/100/")
 	n.do(Start, 100)
-	run("scsi0: dirty-bitmap status: created new", "reused 48.0 MiB (75%)")
+	run("scsi0: dirty-bitmap status: OK (0.0 B of 64.0 MiB dirty)", "reused 64.0 MiB (100%)")
 	n.must(n.Command(n.Context(), 100, "human-monitor-command", map[string]any{"command-line": `qemu-io -d scsi0 "write -P 0x5a 20M 4k"`}, nil))
 	run("scsi0: dirty-bitmap status: OK (4.0 MiB of 64.0 MiB dirty)")
 	run("scsi0: dirty-bitmap status: OK (0.0 B of 64.0 MiB dirty)")

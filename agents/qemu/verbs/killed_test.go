@@ -17,6 +17,7 @@ import (
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/task"
+	"etcpve/agents/qemu/live/bitmaps"
 	"etcpve/agents/qemu/node"
 	"etcpve/agents/qemu/prepare/tpm"
 	"etcpve/agents/storage"
@@ -50,7 +51,7 @@ func TestMain(m *testing.M) {
 
 func placeOf(tree pvefs.Tree, run string, log *slog.Logger) node.Node {
 	thick, thin := lvmPlugins(run)
-	return node.Node{
+	p := node.Node{
 		Files:  conf.Files{Tree: tree, Node: "n1", Kind: layout.QEMU, Locks: filepath.Join(run, "lock")},
 		RunDir: run, Log: log,
 		Catalog: storage.Catalog{
@@ -58,6 +59,8 @@ func placeOf(tree pvefs.Tree, run string, log *slog.Logger) node.Node {
 			Plugins: map[string]storage.Plugin{"dir": fatal{dir.Plugin{Run: host.System{}}, new(atomic.Int32)}, "datastore": datastore.New(tree), "s3": s3.New(tree), "lvm": thick, "lvmthin": thin, "rbd": rbd.New(host.System{}, tree)},
 		},
 	}
+	p.Bitmaps.Backups = bitmaps.BackupStore{Dir: filepath.Join(run, "bitmaps"), RunDir: run, Catalog: p.Catalog}
+	return p
 }
 
 func serveNode(tree pvefs.Tree, run string) int {

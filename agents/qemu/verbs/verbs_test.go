@@ -84,7 +84,7 @@ func (w testWriter) Write(p []byte) (int, error) {
 // runAgents is both agents until ctx ends.
 func runAgents(ctx context.Context, p node.Node) error {
 	vms, err := qemu.New(qemu.Options{
-		Tree: p.Tree, Node: p.Node, RunDir: p.RunDir, Locks: p.Locks, NoKVM: true, BootID: "boot-1", Free: p.Catalog, Volumes: storages.Resolver{Catalog: p.Catalog}, Log: p.Log,
+		Tree: p.Tree, Node: p.Node, RunDir: p.RunDir, Locks: p.Locks, NoKVM: true, BootID: "boot-1", Bitmaps: p.Bitmaps, Free: p.Catalog, Volumes: storages.Resolver{Catalog: p.Catalog}, Log: p.Log,
 	})
 	if err != nil {
 		return err

@@ -1,5 +1,5 @@
-// Package bitmaps manages the dirty bitmaps by which replication knows what a VM has written, and
-// keeps them while the VM is stopped.
+// Package bitmaps manages the dirty bitmaps by which replication and backups know what a VM has
+// written, and keeps them while the VM is stopped.
 //
 // The bitmaps of a volume are saved in an empty qcow2 file of their own, so that works for raw
 // images too and never changes the volume. They hold only while the volume keeps its stamp.
@@ -77,29 +77,36 @@ func Add(ctx context.Context, talk Talk, node, name string, size int64) error {
 }
 
 // A Keeper carries the bitmaps of a VM from one QEMU to the next. If anything fails, they are lost,
-// and the next replication run compares the volumes instead. The zero Keeper keeps nothing.
+// and the next replication run or backup reads the whole volumes. The zero Keeper keeps nothing.
 type Keeper struct {
-	Dir    string // the node's directory for replication
-	Path   func(volume string) (string, error)
-	Create func(path string, size int64) error // an empty qcow2 image
+	Dir     string // the node's directory for replication
+	Path    func(volume string) (string, error)
+	Backups BackupStore
 
+	vmid  uint32
 	store replica.Store
 }
 
 // For returns the keeper for one VM, which the other methods need.
 func (k Keeper) For(vmid uint32) Keeper {
-	k.store = replica.StoreOf(k.Dir, vmid)
+	k.vmid, k.store = vmid, replica.StoreOf(k.Dir, vmid)
 	return k
 }
 
-// saveWait is how long the end of a VM waits for its bitmaps to be saved.
-const saveWait = 10 * time.Second
+// How long the end of a VM waits.
+const (
+	answerWait = 5 * time.Second  // for the first answer of a QEMU that may hang
+	saveWait   = 10 * time.Second // for the bitmaps to be saved
+)
 
 // fileNode is the block node of a bitmap file.
 const fileNode = "saved-bitmaps"
 
-// IsReplicated reports whether a replication job has run for the VM on this node.
-func (k Keeper) IsReplicated() bool {
+// MayHaveBitmaps reports whether Save has anything to do for the running VM.
+func (k Keeper) MayHaveBitmaps() bool { return k.isReplicated() || k.Backups.isTracked(k.vmid) }
+
+// isReplicated reports whether a replication job has run for the VM on this node.
+func (k Keeper) isReplicated() bool {
 	_, err := os.Stat(string(k.store))
 	return k.Dir != "" && err == nil
 }
@@ -114,17 +121,51 @@ func (k Keeper) withFile(ctx context.Context, talk Talk, volume string, readOnly
 	return errors.Join(do(), talk(ctx, "blockdev-del", map[string]any{"node-name": fileNode}, nil))
 }
 
-// copyBitmap gives a node a bitmap of another. Either all of it happens or nothing.
-func copyBitmap(ctx context.Context, talk Talk, from, to, name string, size int64) error {
-	return talk(ctx, "transaction", map[string]any{"actions": []map[string]any{
-		{"type": "block-dirty-bitmap-add", "data": map[string]any{"node": to, "name": name, "granularity": Granularity(size), "persistent": to == fileNode}},
+// copyActions are the actions of a transaction that gives a node a bitmap of another.
+func copyActions(from, to, name string, granularity int64, isPersistent bool) []map[string]any {
+	return []map[string]any{
+		{"type": "block-dirty-bitmap-add", "data": map[string]any{"node": to, "name": name, "granularity": granularity, "persistent": isPersistent}},
 		{"type": "block-dirty-bitmap-merge", "data": map[string]any{"node": to, "target": name, "bitmaps": []any{map[string]any{"node": from, "name": name}}}},
-	}}, nil)
+	}
 }
 
-// Save pauses a VM that is about to end, and writes its bitmaps to files. They become valid when
+// copyBitmap gives a node a replication bitmap of another. Either all of it happens or nothing.
+func copyBitmap(ctx context.Context, talk Talk, from, to, name string, size int64) error {
+	return talk(ctx, "transaction", map[string]any{"actions": copyActions(from, to, name, Granularity(size), to == fileNode)}, nil)
+}
+
+// Save pauses a VM that is about to end, and takes its bitmaps. They become valid when
 // seal is called after QEMU has exited.
 func (k Keeper) Save(ctx context.Context, talk Talk, c cmdline.Config) (seal func()) {
+	if !k.MayHaveBitmaps() {
+		return func() {}
+	}
+	saving, cancel := context.WithTimeout(ctx, saveWait)
+	defer cancel()
+	if !pause(saving, talk) {
+		return func() {}
+	}
+	sealReplication := k.saveReplication(saving, talk, c)
+	closing := k.Backups.take(saving, talk, k.vmid, c)
+	return func() {
+		sealReplication()
+		k.Backups.seal(ctx, closing)
+	}
+}
+
+// pause stops the guest and flushes its disks. It reports whether the disks are complete, and still this QEMU's.
+func pause(ctx context.Context, talk Talk) bool {
+	asking, cancel := context.WithTimeout(ctx, answerWait)
+	defer cancel()
+	var vm struct{ Status string }
+	if talk(asking, "query-status", nil, &vm) != nil || talk(ctx, "stop", nil, nil) != nil || talk(ctx, "query-status", nil, &vm) != nil {
+		return false
+	}
+	return slices.Contains([]string{"paused", "shutdown", "prelaunch"}, vm.Status)
+}
+
+// saveReplication is Save for the replication bitmaps of a paused VM.
+func (k Keeper) saveReplication(ctx context.Context, talk Talk, c cmdline.Config) (seal func()) {
 	saved := map[string][]string{}
 	seal = func() {
 		for volume, names := range saved {
@@ -133,20 +174,14 @@ func (k Keeper) Save(ctx context.Context, talk Talk, c cmdline.Config) (seal fun
 			}
 		}
 	}
-	if !k.IsReplicated() {
-		return seal
-	}
-	ctx, cancel := context.WithTimeout(ctx, saveWait)
-	defer cancel()
-	var vm struct{ Status string }
-	if talk(ctx, "stop", nil, nil) != nil || talk(ctx, "query-status", nil, &vm) != nil || !slices.Contains([]string{"paused", "shutdown", "prelaunch"}, vm.Status) {
+	if !k.isReplicated() {
 		return seal
 	}
 	nodes, _ := List(ctx, talk) // then there are none
 	for volume, key := range Drives(c) {
 		node := cmdline.NodeName(key)
 		t := nodes[node]
-		if len(t.Marks) == 0 || k.store.SaveMarks(volume, replica.Marks{}) != nil || k.Create(k.store.Bitmaps(volume), t.Size) != nil {
+		if len(t.Marks) == 0 || k.store.SaveMarks(volume, replica.Marks{}) != nil || CreateEmpty(k.store.Bitmaps(volume), t.Size) != nil {
 			continue
 		}
 		err := k.withFile(ctx, talk, volume, false, func() (err error) {
@@ -172,7 +207,7 @@ func syncFile(path string) error {
 
 // Take returns the valid marks of a VM that is about to start, by volume, and invalidates them.
 func (k Keeper) Take(c cmdline.Config) map[string]replica.Marks {
-	if !k.IsReplicated() {
+	if !k.isReplicated() {
 		return nil
 	}
 	all := map[string]replica.Marks{}
@@ -185,8 +220,12 @@ func (k Keeper) Take(c cmdline.Config) map[string]replica.Marks {
 	return all
 }
 
-// Restore gives a QEMU whose guest has not run yet the bitmaps that Take has returned.
+// Restore gives a QEMU whose guest has not run yet the bitmaps that Take has returned, and those of its backups.
 func (k Keeper) Restore(ctx context.Context, talk Talk, c cmdline.Config, all map[string]replica.Marks) error {
+	return errors.Join(k.restoreReplication(ctx, talk, c, all), k.Backups.restore(ctx, talk, k.vmid, c))
+}
+
+func (k Keeper) restoreReplication(ctx context.Context, talk Talk, c cmdline.Config, all map[string]replica.Marks) error {
 	if len(all) == 0 {
 		return nil
 	}

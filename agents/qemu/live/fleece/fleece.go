@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"etcpve/agents/kit/wait"
+	"etcpve/agents/qemu/live/bitmaps"
 	"etcpve/agents/qemu/verbs/blockjob"
 	"etcpve/agents/storage/space"
 )
@@ -73,7 +74,7 @@ func (m Moment) set() blockjob.Set { return blockjob.Set{Prefix: m.prefix(), Tal
 // Prepare makes the fleecing images of disks and finds their bitmaps, which takes longer than a
 // guest should stand still.
 func (m Moment) Prepare(ctx context.Context, disks []*Disk) error {
-	bitmaps, err := m.bitmaps(ctx)
+	names, err := m.bitmaps(ctx)
 	if err != nil {
 		return err
 	}
@@ -82,7 +83,7 @@ func (m Moment) Prepare(ctx context.Context, disks []*Disk) error {
 			return fmt.Errorf("%s: %w", d.Key, err)
 		}
 		if d.Marked {
-			d.marks = mark(d, bitmaps[d.Node])
+			d.marks = mark(d, names[d.Node])
 		}
 		if err := m.layers(ctx, d); err != nil {
 			return fmt.Errorf("%s: %w", d.Key, err)
@@ -241,7 +242,7 @@ func (m Moment) Push(ctx context.Context, d Disk, dirty bool, socket string, lim
 	from := m.Shown(d.Key)
 	args := map[string]any{"device": from, "sync": "full", "speed": limit}
 	if dirty {
-		if err := m.Talk(ctx, addBitmap, map[string]any{"node": from, "name": changed, "granularity": markSize}, nil); err != nil {
+		if err := m.Talk(ctx, addBitmap, map[string]any{"node": from, "name": changed, "granularity": bitmaps.BackupGranularity}, nil); err != nil {
 			return err
 		}
 		merge := map[string]any{"node": from, "target": changed, "bitmaps": []any{map[string]any{"node": d.Node, "name": changed}}}

@@ -6,20 +6,15 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
+	"etcpve/agents/qemu/live/bitmaps"
 	"etcpve/agents/storage"
 )
 
-// Dirty bitmaps remember what the guest has written, as long as it runs. Each that
-// stays is named after the backup that it counts from. So it does not matter where that
-// backup is, or how many places have one.
+// The dirty bitmaps that a disk has during a backup, beside those that count from earlier ones.
 const (
-	markPrefix = backupPrefix + "m-"      // then the time, and the name of the backup
 	changed    = backupPrefix + "changed" // what was written before the moment
 	next       = backupPrefix + "next"    // what is written after it, until the backup has a name
-	markSize   = 4 << 20                  // bytes for which there is one bit
-	mostMarks  = 4                        // of a disk: for that many places
 	bitmapFrom = "qemu:dirty-bitmap:"     // names the context with a bitmap, to whoever reads the disk
 )
 
@@ -65,11 +60,11 @@ const addBitmap = "block-dirty-bitmap-add"
 
 // mark returns what belongs to the moment: that the bitmap since the last backup is copied,
 // and a new one begins. The old one goes on, should this backup fail.
-func mark(d *Disk, bitmaps []string) []map[string]any {
-	actions := []map[string]any{action(addBitmap, d.Node, next, "granularity", markSize)}
-	at := slices.IndexFunc(bitmaps, func(name string) bool { return d.Since != "" && strings.HasSuffix(name, "-"+d.Since) })
-	if d.Known = at >= 0; d.Known {
-		actions = append(actions, action(addBitmap, d.Node, changed, "granularity", markSize, "disabled", true), merge(d.Node, bitmaps[at], changed))
+func mark(d *Disk, names []string) []map[string]any {
+	actions := []map[string]any{action(addBitmap, d.Node, next, "granularity", bitmaps.BackupGranularity)}
+	since := bitmaps.OfBackup(names, d.Since)
+	if d.Known = since != ""; d.Known {
+		actions = append(actions, action(addBitmap, d.Node, changed, "granularity", bitmaps.BackupGranularity, "disabled", true), merge(d.Node, since, changed))
 	}
 	return actions
 }
@@ -81,15 +76,12 @@ func (m Moment) Remember(ctx context.Context, d Disk, backup string) error {
 	if err != nil {
 		return err
 	}
-	old := slices.DeleteFunc(all[d.Node], func(name string) bool { return !strings.HasPrefix(name, markPrefix) })
-	for i, name := range old {
-		if strings.HasSuffix(name, "-"+backup) || i < len(old)+1-mostMarks {
-			err = errors.Join(err, m.remove(ctx, d.Node, name))
-		}
+	for _, name := range bitmaps.Superseded(all[d.Node], backup) {
+		err = errors.Join(err, m.remove(ctx, d.Node, name))
 	}
-	name := fmt.Sprintf("%s%d-%s", markPrefix, time.Now().Unix(), backup)
+	name := bitmaps.BackupName(backup)
 	return errors.Join(err, m.Talk(ctx, "transaction", map[string]any{"actions": []map[string]any{
-		action(addBitmap, d.Node, name, "granularity", markSize), merge(d.Node, next, name),
+		action(addBitmap, d.Node, name, "granularity", bitmaps.BackupGranularity), merge(d.Node, next, name),
 	}}, nil))
 }
 

@@ -57,15 +57,3 @@ func (m Moment) SaveBitmap(ctx context.Context, d Disk, bitmap string, granulari
 func (m Moment) ShowLive(ctx context.Context, d Disk) error {
 	return m.layer(ctx, m.Shown(d.Key), d.Node, d.Size, true)
 }
-
-// CreateEmpty replaces a file by an empty qcow2 image of a size.
-func CreateEmpty(path string, size int64) error {
-	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	return errors.Join(writeEmpty(f, size), f.Close())
-}
