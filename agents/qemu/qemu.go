@@ -134,7 +134,7 @@ func New(o Options) (*Agent, error) {
 	}
 	a := &Agent{
 		Options: o,
-		prober:  &probe.Prober{Run: host.System{}, Binary: o.Binary, Cache: kvmBootTest, BootID: o.BootID},
+		prober:  probe.New(o.Binary, o.BootID),
 		events:  make(chan string),
 		boot:    o.Boot,
 		guests:  map[uint32]*connection{},
@@ -150,9 +150,6 @@ func New(o Options) (*Agent, error) {
 
 // defaultRun is where PVE's tools look, too.
 const defaultRun = "/run/qemu-server"
-
-// kvmBootTest keeps the result of the probe's boot test. The nodes of a lab share it, as they share KVM.
-const kvmBootTest = "/run/etcpve-kvm/boot-test"
 
 func defaultTo(field *string, value string) {
 	if *field == "" {

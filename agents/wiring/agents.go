@@ -37,7 +37,6 @@ import (
 	"etcpve/agents/maintenance"
 	"etcpve/agents/maintenance/recovery"
 	"etcpve/agents/node/acme"
-	"etcpve/agents/qemu/archive/inside"
 	"etcpve/agents/qemu/live/record"
 	qemumethods "etcpve/agents/qemu/methods"
 	"etcpve/agents/replication"
@@ -278,7 +277,7 @@ func (p env) methods(who *access.Authenticator, log *slog.Logger) []method.Metho
 		hamethods.Table(p.Tree, p.Node),
 		p.creationMethods(),
 		firewallmethods.Table(firewallmethods.Options{Tree: p.Tree, Node: p.Node, Log: firewall.LogFile(p.firewallRun())}),
-		storagemethods.Table(p.catalog(), inside.New(inside.Default)),
+		storagemethods.Table(p.catalog(), p.backupFiles()),
 		sanmethods.Table(p.san()),
 		qemumethods.Imports(p.catalog()),
 		p.accessMethods(log),

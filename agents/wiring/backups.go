@@ -19,8 +19,10 @@ import (
 	"etcpve/agents/kit/notification"
 	"etcpve/agents/kit/task"
 	ctdump "etcpve/agents/lxc/dump"
+	"etcpve/agents/qemu/archive/inside"
 	"etcpve/agents/qemu/dump"
 	"etcpve/agents/storage"
+	"etcpve/agents/storage/filerestore"
 	storagemethods "etcpve/agents/storage/methods"
 	"etcpve/agents/tools/pvesm"
 	"etcpve/cfs/layout"
@@ -100,4 +102,16 @@ func newJobs(p env, log *slog.Logger) (agent, error) {
 		"verify":         storagemethods.VerifyJobs(p.catalog()),
 		"vzdump":         p.backups(log).Jobs(),
 	}}), nil
+}
+
+// backupFiles reads single files of backups.
+func (p env) backupFiles() *filerestore.Index {
+	helper := inside.New(inside.Default)
+	helper.NoKVM = p.noKVM
+	return &filerestore.Index{Disks: helper, API: p.fileLister()}
+}
+
+// fileLister lets commands use the helper VM of the node's API.
+func (p env) fileLister() filerestore.Lister {
+	return storagemethods.ListerOf(p.Tree, p.Node, access.NewAuthenticator(p.Tree))
 }

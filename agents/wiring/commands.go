@@ -56,7 +56,7 @@ var tools = map[string]func(env) *cli.Tool{
 	},
 	"ha-manager": func(p env) *cli.Tool { return hamanager.New(p.Tree) },
 	"pvesm": func(p env) *cli.Tool {
-		return pvesm.New(pvesm.Node{Catalog: p.catalog(), Backups: p.backupMethods(), SAN: sanmethods.Table(p.san()), Trash: p.trashMethods()})
+		return pvesm.New(pvesm.Node{Catalog: p.catalog(), Backups: p.backupMethods(), SAN: sanmethods.Table(p.san()), Trash: p.trashMethods(), API: p.fileLister()})
 	},
 	"pct": func(p env) *cli.Tool {
 		return pct.New(pct.Node{Tree: p.Tree, Node: p.Node, RunDir: p.containerRun(), Path: p.containerPath(), Output: p.containerLogs(), Locks: p.guestLocks(), TaskLogs: p.taskLogs(), Storages: p.catalog().Devices(),

@@ -66,6 +66,26 @@ func (r *Reader) Close() error {
 	return r.source.Close()
 }
 
+// An Unlocker is a Source that can let its snapshot be deleted, and still return chunks.
+type Unlocker interface {
+	Unlock() error
+}
+
+// Unlock lets the snapshot be deleted, if its store can. Afterwards only these files can be read,
+// for as long as the store has their chunks.
+func (r *Reader) Unlock(files []*File) (err error) {
+	source, ok := r.source.(Unlocker)
+	if !ok {
+		return nil
+	}
+	for _, f := range files {
+		if f.index, err = f.index.Clone(); err != nil {
+			return fmt.Errorf("%s: %w", f.name, err)
+		}
+	}
+	return source.Unlock()
+}
+
 // find returns a file by its name without ending, and its key.
 func (r *Reader) find(name string, endings ...string) (manifest.File, *blob.Key, error) {
 	at := slices.IndexFunc(r.Files, func(f manifest.File) bool {

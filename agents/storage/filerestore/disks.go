@@ -41,14 +41,16 @@ type machine struct {
 	key    string
 	ending string // that names of disks have here, and not for whoever looks at them
 	open   Opener
+
+	lock func(context.Context) (io.Closer, error) // keeps the backup during one question; it may be nil
 }
 
 // disks returns the backup of a VM that has a name.
-func (x *Index) disks(name, key, ending string, open Opener) (Backup, error) {
+func (x *Index) disks(name, key, ending string, open Opener) (machine, error) {
 	if x.Disks == nil {
-		return nil, fmt.Errorf("'%s' has disks, and restoring files from disks is not available on this node", name)
+		return machine{}, fmt.Errorf("'%s' has disks, and restoring files from disks is not available on this node", name)
 	}
-	return machine{x, key, ending, open}, nil
+	return machine{Index: x, key: key, ending: ending, open: open}, nil
 }
 
 // ask has a question about a path answered. Read returns when it has had all but the last line.
@@ -57,6 +59,13 @@ func (m machine) ask(ctx context.Context, question, name string, read func(answe
 	name = strings.TrimSuffix(disk, m.ending)
 	if deeper {
 		name += "/" + rest
+	}
+	if m.lock != nil {
+		locked, err := m.lock(ctx)
+		if err != nil {
+			return err
+		}
+		defer locked.Close()
 	}
 	from, stop, err := m.Disks.Ask(ctx, m.key, m.open, question, name)
 	if err != nil {

@@ -19,6 +19,7 @@ const (
 // when who has asked does not wait any more: they will ask again.
 type Index struct {
 	Disks Looker // nil where nobody looks at those of VMs
+	API   Lister // for VolumeForCommand; it may be nil
 
 	tars sync.Mutex // held while a tar is read: one at a time
 	mu   sync.Mutex // guards all

@@ -36,12 +36,13 @@ func (x *Index) Snapshot(id string, open func(context.Context) (*datastore.Reade
 
 // machine has the disks of the snapshot.
 func (s snapshot) machine() (Backup, error) {
-	return s.disks(s.id, s.id, imageEnding, func(ctx context.Context) (disks []Disk, done func(), err error) {
+	m, err := s.disks(s.id, s.id, imageEnding, func(ctx context.Context) (disks []Disk, done func(), err error) {
 		r, err := s.open(ctx)
 		if err != nil {
 			return nil, nil, err
 		}
 		done = func() { r.Close() }
+		var images []*datastore.File
 		for _, f := range r.Files {
 			name, isImage := strings.CutSuffix(f.Name, imageEnding)
 			if !isImage || strings.Contains(name, "tpmstate") || strings.Contains(name, "efidisk") {
@@ -52,10 +53,16 @@ func (s snapshot) machine() (Backup, error) {
 				done()
 				return nil, nil, err
 			}
-			disks = append(disks, Disk{name, image.Size(), image})
+			disks, images = append(disks, Disk{name, image.Size(), image}), append(images, image)
+		}
+		if err := r.Unlock(images); err != nil { // a helper VM that only waits does not keep a backup from being deleted
+			done()
+			return nil, nil, err
 		}
 		return disks, done, nil
 	})
+	m.lock = func(ctx context.Context) (io.Closer, error) { return s.open(ctx) }
+	return m, err
 }
 
 // split returns the name of one of the snapshot's files, and the path in it.

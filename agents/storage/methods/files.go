@@ -54,12 +54,19 @@ func (d domain) backed(c *method.Call) (a filerestore.Backup, file string, err e
 	if at.Volume.Content != storage.Backup {
 		return a, "", method.BadParameter(map[string]string{"volume": fmt.Sprintf("'%s' is not a backup", id)})
 	}
-	a, err = d.index.Volume(d.Catalog, id)
+	open := d.index.Volume
+	if c.Shell() {
+		open = d.index.VolumeForCommand
+	}
+	a, err = open(d.Catalog, id)
 	return a, file, err
 }
 
 // listTime is how long an answer may take before clients give up.
 const listTime = 25 * time.Second
+
+// stillReading is the answer after listTime.
+const stillReading = "the backup is still being read: try again shortly"
 
 // filesOf lists a directory.
 func (d domain) filesOf(ctx context.Context, c *method.Call) (any, error) {
@@ -74,7 +81,7 @@ func (d domain) filesOf(ctx context.Context, c *method.Call) (any, error) {
 	}
 	entries, err := a.List(ctx, dir)
 	if errors.Is(err, context.DeadlineExceeded) {
-		err = &method.Refusal{Status: http.StatusServiceUnavailable, Text: "the backup is still being read: try again shortly"}
+		err = &method.Refusal{Status: http.StatusServiceUnavailable, Text: stillReading}
 	}
 	if err != nil {
 		return nil, err

@@ -3,6 +3,7 @@
 package methods
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,9 +27,9 @@ type domain struct {
 	index *filerestore.Index
 }
 
-// Table returns all methods. Disks may be nil: then no files are read from VMs' backups.
-func Table(c storage.Catalog, disks filerestore.Looker) []method.Method {
-	d := domain{c, &filerestore.Index{Disks: disks}}
+// Table returns all methods. Without an index, no files are read from VMs' backups.
+func Table(c storage.Catalog, index *filerestore.Index) []method.Method {
+	d := domain{c, cmp.Or(index, new(filerestore.Index))}
 	return method.Table(schema.Keys{
 		"storage": id().Must(),
 		"volume":  schema.Text().Must().Help("Volume ID, in the form STORAGE:NAME."),

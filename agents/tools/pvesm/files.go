@@ -22,27 +22,27 @@ import (
 func (p Node) files(volume cli.Param) []cli.Command {
 	param := func(name string, rule *schema.Property) cli.Param { return cli.Param{Name: name, Rule: rule} }
 	return []cli.Command{
-		{Words: "file-restore list", Summary: "List the files in a directory of a backup.", Run: withIndex(p.listFiles),
+		{Words: "file-restore list", Summary: "List the files in a directory of a backup.", Run: p.withIndex(p.listFiles),
 			Args: []cli.Param{volume, param("path", schema.Text().Help("A directory in the backup; by default, its root directory."))}},
-		{Words: "file-restore extract", Summary: "Extract a file from a backup to standard output. A directory is written as a zip archive.", Run: withIndex(p.extractFile),
+		{Words: "file-restore extract", Summary: "Extract a file from a backup to standard output. A directory is written as a zip archive.", Run: p.withIndex(p.extractFile),
 			Args:    []cli.Param{volume, param("path", schema.Text().Must().Help("File or directory in the backup."))},
 			Options: schema.Keys{"tar": schema.Bool().Else(0).Help("Write a directory as tar.zst instead of zip, which preserves owners and permissions.")}},
-		{Words: "file-restore mount", Summary: "Mount a backup, or all backups of a storage, as a read-only directory tree. The command runs until the tree is unmounted.", Run: withIndex(p.mountFiles),
+		{Words: "file-restore mount", Summary: "Mount a backup, or all backups of a storage, as a read-only directory tree. The command runs until the tree is unmounted.", Run: p.withIndex(p.mountFiles),
 			Args: []cli.Param{param("source", schema.Text().Must().Help("Volume ID of a backup, or the name of a storage.")), param("directory", schema.Text().Must().Help("The mount point."))}},
 	}
 }
 
 // withIndex gives a command the guest that reads the disks of VMs, for as long as it runs.
-func withIndex(run func(context.Context, *cli.Call, *filerestore.Index) error) func(context.Context, *cli.Call) error {
+func (p Node) withIndex(run func(context.Context, *cli.Call, *filerestore.Index) error) func(context.Context, *cli.Call) error {
 	return func(ctx context.Context, c *cli.Call) error {
 		guest := inside.New(inside.Default)
 		defer guest.Close()
-		return run(ctx, c, &filerestore.Index{Disks: guest})
+		return run(ctx, c, &filerestore.Index{Disks: guest, API: p.API})
 	}
 }
 
 func (p Node) listFiles(ctx context.Context, c *cli.Call, x *filerestore.Index) error {
-	backup, err := x.Volume(p.Catalog, c.Value("volume"))
+	backup, err := x.VolumeForCommand(p.Catalog, c.Value("volume"))
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"etcpve/agents/kit/method"
 	"etcpve/agents/storage"
+	"etcpve/agents/storage/filerestore"
 	"etcpve/agents/storage/methods"
 	"etcpve/agents/tools"
 	"etcpve/cfs/cli"
@@ -22,6 +23,8 @@ type Node struct {
 	Backups []method.Method // those about backups; may be nil
 	SAN     []method.Method // those about LUNs and multipath; may be nil
 	Trash   []method.Method // those about the trash; may be nil
+
+	API filerestore.Lister // lists the files in backups of VMs; may be nil
 }
 
 // The version of the contract that plugins fulfil, and for how many versions

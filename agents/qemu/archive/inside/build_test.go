@@ -1,6 +1,7 @@
 package inside
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -31,4 +32,22 @@ func TestTheHelperIsBuiltOnceWhenItIsMissing(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestTheHelperUsesKVMWhereVMsDo(t *testing.T) {
+	g := New("")
+	g.root = t.TempDir()
+	expect := func(when, want string) {
+		t.Helper()
+		if args, devices := g.accelerator(t.Context()); strings.Join(append(args, devices...), " ") != want {
+			t.Errorf("%s: got %q and the devices %q, want %q", when, args, devices, want)
+		}
+	}
+	expect("without /dev/kvm", "-accel tcg")
+	if err := errors.Join(os.MkdirAll(g.root+"/sys/module/kvm_amd", 0o755), os.Mkdir(g.root+"/dev", 0o755), os.WriteFile(g.root+"/dev/kvm", nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	expect("with AMD's driver", "-accel kvm -cpu host /dev/kvm")
+	g.NoKVM = true
+	expect("with --no-kvm", "-accel tcg")
 }

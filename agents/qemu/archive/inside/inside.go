@@ -17,6 +17,7 @@ import (
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/spill"
 	"etcpve/agents/qemu/archive/blockserver"
+	"etcpve/agents/qemu/prepare/probe"
 	"etcpve/agents/storage/filerestore"
 	"etcpve/cfs/format/lazyregexp"
 )
@@ -24,11 +25,16 @@ import (
 // Default is where contrib/guest/make-initrd leaves the guest's kernel and initrd, unless told.
 const Default = "/var/lib/etcpve/guest"
 
+const qemu = "qemu-system-x86_64"
+
 // patience is how long a guest waits for another question.
 const patience = 5 * time.Minute
 
 // A Guest looks at the disks of one backup at a time.
 type Guest struct {
+	NoKVM bool // it is emulated even if the node has KVM
+
+	root    string // of the node's dev and sys; "" outside of tests
 	dir     string
 	builder string        // the script that fills dir
 	scratch string        // where the disks of a compressed backup are while they are read
@@ -125,6 +131,17 @@ func (g *Guest) end() {
 // longer one is no serial number.
 var diskName = lazyregexp.New(`^[a-z0-9-]{1,20}$`)
 
+// accelerator returns the arguments that choose KVM where the node's VMs get it, and the devices that QEMU then opens.
+func (g *Guest) accelerator(ctx context.Context) (args, devices []string) {
+	bootID, err := host.Proc.BootID()
+	prober := probe.New(qemu, bootID)
+	prober.Root = g.root
+	if err != nil || g.NoKVM || !prober.Ask(ctx).KVM {
+		return []string{"-accel", "tcg"}, nil
+	}
+	return []string{"-accel", "kvm", "-cpu", "host"}, []string{"/dev/kvm"}
+}
+
 // start starts a guest with disks. What it writes to them goes with it.
 func (g *Guest) start(ctx context.Context, cancel func(), open filerestore.Opener) (*session, error) {
 	kernel, initrd, err := g.bootFiles()
@@ -142,9 +159,11 @@ func (g *Guest) start(ctx context.Context, cancel func(), open filerestore.Opene
 	}
 	initrd, err = withPrograms(ctx, initrd, dir)
 	socket := filepath.Join(dir, "disks")
-	argv := []string{"qemu-system-x86_64", "-nodefaults", "-no-user-config", "-display", "none", "-no-reboot", "-sandbox", "on", "-accel", "tcg", "-m", "256",
+	argv := []string{qemu, "-nodefaults", "-no-user-config", "-display", "none", "-no-reboot", "-sandbox", "on", "-m", "256",
 		"-kernel", kernel, "-initrd", initrd, "-append", "rdinit=/bin/files quiet no_timer_check panic=-1 mitigations=off",
 		"-device", "virtio-serial-pci", "-chardev", "stdio,id=port,signal=off", "-device", "virtserialport,chardev=port"}
+	accel, devices := g.accelerator(ctx)
+	argv = append(argv, accel...)
 	server := blockserver.Server{Disks: map[string]blockserver.Disk{}}
 	for _, d := range disks {
 		if !diskName.MatchString(d.Name) {
@@ -155,7 +174,7 @@ func (g *Guest) start(ctx context.Context, cancel func(), open filerestore.Opene
 			"-device", fmt.Sprintf("virtio-blk-pci,drive=%s,serial=%s", d.Name, d.Name))
 	}
 	overlays, e1 := os.MkdirTemp(cmp.Or(os.Getenv("TMPDIR"), "/var/tmp"), "vzdump-files-") // for what the guest writes
-	files := &confine.Files{Read: []string{kernel, initrd}, Write: []string{overlays}, Connect: []string{dir}}
+	files := &confine.Files{Read: []string{kernel, initrd}, Write: append(devices, overlays), Connect: []string{dir}}
 	input, questions, e2 := os.Pipe()
 	if err = errors.Join(err, e1, e2); err != nil {
 		done()

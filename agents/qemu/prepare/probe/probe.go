@@ -37,6 +37,12 @@ type Prober struct {
 	Timeout time.Duration // after which the boot test has failed; default 10 s
 }
 
+// New returns a prober that shares the result of its boot test with all others on the machine. The nodes
+// of a lab share it too, as they share KVM.
+func New(binary, bootID string) *Prober {
+	return &Prober{Run: host.System{}, Binary: binary, Cache: "/run/etcpve-kvm/boot-test", BootID: bootID}
+}
+
 // An Answer says whether KVM can be used, and if not, why.
 type Answer struct {
 	KVM    bool

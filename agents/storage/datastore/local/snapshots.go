@@ -199,7 +199,13 @@ func (r source) Index(_ context.Context, name string) (*index.Index, error) {
 	return r.indexes.open(r.dir, name)
 }
 
+// Unlock is Close, because reading a chunk needs nothing that is open.
+func (r source) Unlock() error { return r.Close() }
+
 func (r source) Close() error {
 	r.indexes.close()
-	return r.lock.Close()
+	if err := r.lock.Close(); !errors.Is(err, os.ErrClosed) {
+		return err
+	}
+	return nil
 }
