@@ -301,7 +301,7 @@ func (a *Agent) prepare(ctx context.Context, vmid uint32, d Desired) error {
 	}
 	m := a.machine(vmid, d.Config)
 	for _, key := range r.Config.DriveKeys() {
-		if err := m.Throttle(ctx, r.Config, key); err != nil {
+		if err := m.ThrottleNew(ctx, r.Config, key); err != nil {
 			return err
 		}
 	}

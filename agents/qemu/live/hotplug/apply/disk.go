@@ -164,6 +164,15 @@ func (m Machine) changeThrottle(ctx context.Context, c hotplug.Action) (bool, er
 
 // Throttle limits a drive in both places where QEMU keeps a limit.
 func (m Machine) Throttle(ctx context.Context, config cmdline.Config, key string) error {
+	return m.setLimit(ctx, config, key, true)
+}
+
+// ThrottleNew is Throttle for a drive that has never had a limit, and sends nothing if it gets none.
+func (m Machine) ThrottleNew(ctx context.Context, config cmdline.Config, key string) error {
+	return m.setLimit(ctx, config, key, false)
+}
+
+func (m Machine) setLimit(ctx context.Context, config cmdline.Config, key string, mayHaveLimit bool) error {
 	o, err := config.Options(key, "file")
 	if err != nil || o["file"] == "none" {
 		return err
@@ -171,6 +180,9 @@ func (m Machine) Throttle(ctx context.Context, config cmdline.Config, key string
 	limit, err := throttle.Parse(key, o)
 	if err != nil {
 		return err
+	}
+	if limit.Zero() && !mayHaveLimit {
+		return nil
 	}
 	path, limits := limit.Group()
 	err = m.QMP(ctx, "qom-set", map[string]any{"path": path, "property": "limits", "value": limits}, nil)
