@@ -236,7 +236,7 @@ func (c *comparison) skipsUpdate(path string) (isSkipped bool, err error) {
 // update returns the change for one file of the source. Old and New are equal if there is none.
 func (c *comparison) update(path string) (change Change, err error) {
 	if g, isGuest := layout.GuestOf(path); isGuest {
-		if change, err = c.updateGuest(g); err == nil && change.Old != nil {
+		if change, err = c.updateGuest(g); err == nil && change.Old != nil && !bytes.Equal(change.Old, change.New) {
 			err = c.checkRelocations(g, change)
 		}
 		return change, err

@@ -1,12 +1,14 @@
 package dir
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -136,9 +138,14 @@ func ownerOf(name string) uint32 {
 // listBackups returns the archives among the entries of a directory. It selects those of one guest by
 // name first, because each look at a file of a network storage is a round trip.
 func (p Plugin) listBackups(dir string, entries []os.DirEntry, q storage.Query) (all []storage.Info) {
-	wanted := fmt.Sprintf("-%d-", q.VMID)
+	wanted, zone, notes := fmt.Sprintf("-%d-", q.VMID), p.zone(), make([]byte, maxNotes+1)
+	has := func(name string) bool {
+		_, found := slices.BinarySearchFunc(entries, name, func(e os.DirEntry, name string) int { return strings.Compare(e.Name(), name) })
+		return found
+	}
 	for _, e := range entries {
-		if q.VMID != 0 && !strings.Contains(e.Name(), wanted) {
+		isBesideArchive := slices.Contains([]string{".log", ".notes", ".protected", ".series"}, filepath.Ext(e.Name()))
+		if isBesideArchive || q.VMID != 0 && !strings.Contains(e.Name(), wanted) {
 			continue
 		}
 		i, ok := p.file(dir, e.Name(), q)
@@ -149,27 +156,37 @@ func (p Plugin) listBackups(dir string, entries []os.DirEntry, q storage.Query) 
 			continue
 		}
 		i.Subtype = "unknown"
-		if a, err := storage.ParseArchive(e.Name(), p.zone()); err == nil {
+		if a, err := storage.ParseArchive(e.Name(), zone); err == nil {
 			i.Subtype = a.Type
 			if a.Standard {
 				i.Created = a.Created.Unix()
 			}
 		}
 		path := filepath.Join(dir, e.Name())
+		if has(e.Name() + ".notes") {
+			i.Notes = firstLineOfNotes(path+".notes", notes)
+		}
+		// Pruning relies on these two, so they are looked for even if the listing lacks them.
 		_, i.Protected = statOf(path + ".protected")
-		i.Series, i.Notes = series.OfArchive(path), firstLineOfNotes(path+".notes")
+		i.Series = series.OfArchive(path)
 		all = append(all, i)
 	}
 	return all
 }
 
-func firstLineOfNotes(path string) string {
-	if stat, ok := statOf(path); !ok || stat.Size > maxNotes {
+// firstLineOfNotes returns "" for notes that cannot be read, or that fill the buffer.
+func firstLineOfNotes(path string, buffer []byte) string {
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // which also saves package os four calls
+	if err != nil {
 		return ""
 	}
-	text, _ := os.ReadFile(path) // the backup is listed without notes that cannot be read
-	line, _, _ := strings.Cut(string(text), "\n")
-	return line
+	defer f.Close()
+	n, err := f.Read(buffer)
+	if err != nil || n == len(buffer) {
+		return ""
+	}
+	line, _, _ := bytes.Cut(buffer[:n], []byte("\n"))
+	return string(line)
 }
 
 func (p Plugin) listImages(c *storage.Config, q storage.Query) ([]storage.Info, error) {
@@ -214,6 +231,10 @@ func (p Plugin) imageInfo(dir, name string) (storage.Info, bool) {
 	}
 	i := storage.Info{Name: name, Format: v.Format, VMID: v.VMID, Used: stat.Blocks * 512, Created: stat.Ctim.Sec}
 	if isDir {
+		return i, true
+	}
+	if v.Format == "raw" && stat.Mode&syscall.S_IFMT == syscall.S_IFREG { // it has no head
+		i.Size = stat.Size
 		return i, true
 	}
 	// An image whose head cannot be read is there all the same, and listed so
