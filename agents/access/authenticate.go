@@ -3,14 +3,11 @@ package access
 import (
 	"errors"
 	"io/fs"
-	"path/filepath"
 	"strings"
 	"time"
 
 	"etcpve/agents/kit/method"
-	"etcpve/agents/kit/reading"
 	"etcpve/cfs/format/authticket"
-	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/user"
 	"etcpve/cfs/layout/pvefs"
 )
@@ -30,27 +27,12 @@ type Authenticator struct {
 	tree pvefs.Tree
 	now  func() time.Time
 
-	users   userFiles
-	secrets reading.Files[string] // of tokens, and their marks as root
-
-	publicKeys  reading.Files[parsedKey]
-	revocations reading.Files[parsedRevocations]
+	users userFiles
 }
 
 // NewAuthenticator returns an authenticator for a tree.
 func NewAuthenticator(tree pvefs.Tree) *Authenticator {
-	a := &Authenticator{tree: tree, now: time.Now}
-	a.users.files.Parse = func(_ string, text []byte) *string { content := string(text); return &content }
-	a.secrets.Parse = func(_ string, text []byte) string { return string(text) }
-	a.publicKeys.Parse = func(path string, text []byte) parsedKey {
-		key, err := parsePublicKey(filepath.Base(path), text)
-		return parsedKey{key, err}
-	}
-	a.revocations.Parse = func(_ string, text []byte) parsedRevocations {
-		all, err := kept.ParseRevocations(string(text))
-		return parsedRevocations{all, err}
-	}
-	return a
+	return &Authenticator{tree: tree, now: time.Now}
 }
 
 // RulesFor returns the rules that a call was judged by. A call that nobody judges, such as

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"time"
 
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/pvefs"
 )
 
@@ -34,7 +35,10 @@ func (a *Authenticator) readPublicKey(name string) (key *rsa.PublicKey, replaced
 		}
 		replaced = info.ModTime()
 	}
-	parsed, err := a.publicKeys.Read(a.tree, name)
+	parsed, err := view.ParsedFile(view.Of(a.tree), name, func(text string) (p parsedKey) {
+		p.key, p.err = parsePublicKey(name, []byte(text))
+		return p
+	})
 	return parsed.key, replaced, cmp.Or(err, parsed.err)
 }
 

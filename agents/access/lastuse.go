@@ -59,7 +59,7 @@ func (a *Authenticator) dropDeleted(uses map[string]Use) (dropped bool, _ error)
 	if err != nil {
 		return false, err
 	}
-	text, err := a.secrets.Read(a.tree, user.TokenFile)
+	text, err := a.tree.ReadString(user.TokenFile)
 	if pvefs.IgnoreMissing(err) != nil {
 		return false, err
 	}
@@ -104,7 +104,7 @@ func (r *UseRecorder) Note(c Caller, address string) {
 		return
 	}
 	if c.Token != "" {
-		secrets, err := r.who.secrets.Read(r.who.tree, user.TokenFile)
+		secrets, err := r.who.tree.ReadString(user.TokenFile)
 		if err != nil {
 			return
 		}

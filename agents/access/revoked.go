@@ -19,7 +19,10 @@ type parsedRevocations struct {
 }
 
 func (a *Authenticator) readRevocations() (*kept.Revocations, error) {
-	parsed, err := a.revocations.Read(a.tree, kept.RevokedFile)
+	parsed, err := view.ParsedFile(view.Of(a.tree), kept.RevokedFile, func(text string) (p parsedRevocations) {
+		p.all, p.err = kept.ParseRevocations(text)
+		return p
+	})
 	if errors.Is(err, fs.ErrNotExist) {
 		return &kept.Revocations{}, nil
 	}

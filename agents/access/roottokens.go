@@ -31,9 +31,9 @@ func (t rootTokens) isMarked(id, secrets string) bool {
 
 // hasRootMark is false if the files cannot be read.
 func (a *Authenticator) hasRootMark(c Caller) bool {
-	content, e1 := a.secrets.Read(a.tree, rootTokensRecord.Name)
+	content, e1 := a.tree.ReadString(rootTokensRecord.Name)
 	marks, e2 := rootTokensRecord.Parse([]byte(content))
-	secrets, e3 := a.secrets.Read(a.tree, user.TokenFile)
+	secrets, e3 := a.tree.ReadString(user.TokenFile)
 	return errors.Join(e1, e2, e3) == nil && marks.isMarked(c.String(), secrets)
 }
 

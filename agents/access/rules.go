@@ -2,13 +2,11 @@ package access
 
 import (
 	"errors"
-	"io/fs"
 	"slices"
 	"sync"
 	"time"
 
 	"etcpve/agents/kit/method"
-	"etcpve/agents/kit/reading"
 	"etcpve/cfs/format/authticket"
 	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/user"
@@ -17,8 +15,6 @@ import (
 
 // userFiles are user.cfg, the records of what was deleted from it, and the identities of what was synced.
 type userFiles struct {
-	files reading.Files[*string] // the same pointer while a file is unchanged; nil if it is missing
-
 	mu   sync.Mutex // guards last
 	last *accounts
 }
@@ -35,34 +31,26 @@ type accounts struct {
 }
 
 // userTexts are the contents of userFiles.
-type userTexts struct{ usersText, recordsText, identitiesText *string }
+type userTexts struct{ usersText, recordsText, identitiesText string }
 
 // read returns what the files say at one moment. The other two are written before the user.cfg that
 // needs them, so they are read after it.
 func (u *userFiles) read(tree pvefs.Tree) (*accounts, error) {
-	users, err := u.text(tree, user.File)
+	users, err := tree.Text(user.File)
 	for err == nil {
-		records, e1 := u.text(tree, kept.AccessFile)
-		identities, e2 := u.text(tree, identitiesRecord.Name)
+		records, e1 := tree.Text(kept.AccessFile)
+		identities, e2 := tree.Text(identitiesRecord.Name)
 		texts := userTexts{users, records, identities}
 		if last := u.cached(texts); last != nil && e1 == nil && e2 == nil {
 			return last, nil
 		}
-		again, e3 := u.text(tree, user.File)
+		again, e3 := tree.Text(user.File)
 		if err = errors.Join(e1, e2, e3); err == nil && again == users {
 			return u.remember(texts)
 		}
 		users = again
 	}
 	return nil, err
-}
-
-func (u *userFiles) text(tree pvefs.Tree, name string) (*string, error) {
-	content, err := u.files.Read(tree, name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	return content, err
 }
 
 func (u *userFiles) cached(texts userTexts) *accounts {
@@ -87,11 +75,11 @@ func (u *userFiles) remember(texts userTexts) (*accounts, error) {
 
 func (t userTexts) parse() (a *accounts, err error) {
 	a = &accounts{userTexts: t}
-	if a.records, err = kept.ParseRecords([]byte(orEmpty(t.recordsText))); err != nil {
+	if a.records, err = kept.ParseRecords([]byte(t.recordsText)); err != nil {
 		return nil, err
 	}
-	users := orEmpty(t.usersText)
-	a.identities, a.identitiesErr = identitiesRecord.Parse([]byte(orEmpty(t.identitiesText)))
+	users := t.usersText
+	a.identities, a.identitiesErr = identitiesRecord.Parse([]byte(t.identitiesText))
 	void := kept.Records{List: slices.Concat(a.records.List, a.identities.blockedGroups(users))}
 	a.Effective = void.Apply(users)
 	for o := range a.records.Open() {
@@ -100,13 +88,6 @@ func (t userTexts) parse() (a *accounts, err error) {
 		}
 	}
 	return a, nil
-}
-
-func orEmpty(text *string) string {
-	if text == nil {
-		return ""
-	}
-	return *text
 }
 
 // Rules returns what user.cfg grants now.
@@ -127,8 +108,8 @@ func (a *Authenticator) currentRules(now *accounts) Rules {
 		if !slices.Contains(now.deletedRealms, realm) {
 			return false
 		}
-		content, _ := a.users.text(a.tree, RealmFile) // an unreadable file defines no realm
-		_, exists := kept.Defined(RealmFile, orEmpty(content))[kept.Realm.Named(realm)]
+		content, _ := a.tree.Text(RealmFile) // an unreadable file defines no realm
+		_, exists := kept.Defined(RealmFile, content)[kept.Realm.Named(realm)]
 		return !exists
 	}
 	return rules
@@ -150,11 +131,11 @@ func (a *Authenticator) RightsOf(c Caller) (method.Rights, error) {
 
 // RightsIn is RightsOf for another content of user.cfg and of the records of deleted objects.
 func (a *Authenticator) RightsIn(c Caller, users string, deleted []byte) (method.Rights, error) {
-	identities, err := a.users.text(a.tree, identitiesRecord.Name)
+	identities, err := a.tree.Text(identitiesRecord.Name)
 	if err != nil {
 		return nil, err
 	}
-	all, err := userTexts{&users, new(string(deleted)), identities}.parse()
+	all, err := userTexts{users, string(deleted), identities}.parse()
 	if err != nil {
 		return nil, err
 	}

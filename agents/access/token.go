@@ -40,7 +40,7 @@ func (a *Authenticator) verifySecret(value string) (Caller, error) {
 	if !found {
 		return Caller{}, errNoTokenID
 	}
-	secrets, err := a.secrets.Read(a.tree, user.TokenFile)
+	secrets, err := a.tree.ReadString(user.TokenFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return Caller{}, err
 	}

@@ -37,7 +37,6 @@ type Options struct {
 type Agent struct {
 	Options
 	view       *view.View
-	snapshots  checks.Reader
 	checks     *scheduler
 	boot       *checks.BootCheck
 	tracker    *tracker
@@ -91,7 +90,7 @@ func (a *Agent) round(ctx context.Context, now time.Time) {
 
 // check updates the problems, queues the notifications and publishes the list.
 func (a *Agent) check(ctx context.Context, now time.Time) error {
-	s, err := a.snapshots.Read(a.Options.Options, now)
+	s, err := checks.Read(a.Options.Options, now)
 	if err != nil {
 		return err
 	}

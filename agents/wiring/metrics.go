@@ -17,10 +17,10 @@ import (
 
 // metricSources returns the domains' parts of /metrics.
 func (p env) metricSources() []metrics.Source {
-	backups, replicas := new(lastgood.Reader), p.remoteReplication(slog.New(slog.DiscardHandler))
+	replicas := p.remoteReplication(slog.New(slog.DiscardHandler))
 	return []metrics.Source{
 		{Name: "agents", Gauges: p.agentGauges},
-		{Name: "backups", Gauges: func(_ context.Context, add metrics.Adder) error { return backups.Gauges(p.Tree, add) }},
+		{Name: "backups", Gauges: func(_ context.Context, add metrics.Adder) error { return lastgood.Gauges(p.Tree, add) }},
 		{Name: "ceph", Gauges: p.cephMonitoring().Gauges},
 		{Name: "problems", Gauges: func(_ context.Context, add metrics.Adder) error { return alerts.Gauges(p.Tree, add) }},
 		{Name: "temperatures", Gauges: func(_ context.Context, add metrics.Adder) error { return temperature.Gauges(p.Tree, add) }},

@@ -101,7 +101,7 @@ func FuzzLenientParsers(f *testing.F) {
 		cephcluster.Parse(text)
 		cephcluster.ParseStatus(text)
 		vmlist.ParseLabels(text)
-		_, _ = vmlist.Parse(content)
+		_, _ = vmlist.Parse(string(content))
 		_, _ = backupcron.Parse(text)
 		_, _ = sdn.ParseRunning(text)
 		if !bytes.Equal(content, []byte(text)) {

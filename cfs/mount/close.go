@@ -29,9 +29,17 @@ func (m *Mount) serve() {
 	if err := m.device.Serve(); err != nil {
 		m.cfg.Log.Error("cannot read FUSE requests from the kernel", "path", m.cfg.Dir, "err", err)
 	}
+	m.abandonStamps()
 	m.events.Close()
 	close(m.served)
 	m.left()
+}
+
+// abandonStamps makes clients stop answering from their caches.
+func (m *Mount) abandonStamps() {
+	if err := m.stamps.Abandon(); err != nil {
+		m.cfg.Log.Error("cannot end the caches of clients", "path", m.cfg.Dir, "err", err)
+	}
 }
 
 func (m *Mount) left() { m.gone.Do(func() { close(m.done) }) }
@@ -66,6 +74,7 @@ func (m *Mount) Close() error {
 	within(savePatience, m.saves.Lock)
 	m.cancel()
 	m.queue.stop()
+	m.abandonStamps()
 	// What was unmounted from outside and is still in use (umount -l) nothing
 	// here can end, unless the kernel's control files are there.
 	on, _ := m.place.IsMounted()

@@ -6,6 +6,7 @@ import (
 	"etcpve/cfs/format/clusterlog"
 	"etcpve/cfs/format/rights"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treecache"
 	"etcpve/cfs/mount/local"
 	"etcpve/cfs/mount/openers"
 	"etcpve/cfs/mount/review"
@@ -26,10 +27,11 @@ type handle struct {
 	node     uint64 // the number by which the kernel knows what was opened
 	writable bool
 	appends  bool
-	name     string      // a virtual file
-	stream   flow        // a virtual file that never ends
-	file     *local.File // what it was opened as, if only this node had it
-	replaces *tree.Entry // the file that its process has removed to create this one
+	name     string             // a virtual file
+	stream   flow               // a virtual file that never ends
+	answers  *treecache.Answers // the file on which a client fills its cache
+	file     *local.File        // what it was opened as, if only this node had it
+	replaces *tree.Entry        // the file that its process has removed to create this one
 
 	mu      sync.Mutex // guards what follows
 	inode   uint64     // the entry of the tree, if it is or has become one
@@ -254,6 +256,9 @@ func (m *Mount) openVirtual(h *handle, name string, flags uint32) error {
 	if name == rights.File && h.writable {
 		h.stream = m.users.NewAuthorizer()
 		return nil
+	}
+	if name == treecache.File && h.uid == 0 {
+		h.answers = &treecache.Answers{}
 	}
 	if name == clusterlog.File && h.writable { // only what is written is added
 		return nil

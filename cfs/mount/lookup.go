@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treecache"
 	"etcpve/cfs/mount/local"
 	"etcpve/cfs/mount/virtual"
 	"etcpve/cfs/tree"
@@ -133,7 +134,7 @@ func (m *Mount) enterVirtual(name string, out *fuse.EntryOut) fuse.Status {
 	out.NodeId = m.names.ID(name)
 	m.fillVirtual(&out.Attr, out.NodeId, name, info)
 	switch {
-	case info.Link != "":
+	case info.Link != "", isOfCache(name):
 		out.SetEntryTimeout(validity)
 		out.SetAttrTimeout(validity)
 	case leadsToStatuses(name, info):
@@ -148,6 +149,9 @@ func (m *Mount) enterVirtual(name string, out *fuse.EntryOut) fuse.Status {
 // statusDirValidity is how long the kernel keeps a directory on the way to the nodes' statuses. Agents read
 // those in bursts, and each directory would cost each read two requests. The statuses are never kept.
 const statusDirValidity = time.Second
+
+// isOfCache reports whether a virtual name is one that clients look up before each read.
+func isOfCache(name string) bool { return name == treecache.Dir || name == treecache.File }
 
 func leadsToStatuses(name string, info virtual.Info) bool {
 	return info.Dir && (name == virtual.StatusName || strings.HasPrefix(name+"/", virtual.StatusName+"/nodes/"))
@@ -175,7 +179,9 @@ func (m *Mount) attributes(id uint64, out *fuse.AttrOut) fuse.Status {
 		if err != nil {
 			return m.statusOf(err)
 		}
-		m.fillVirtual(&out.Attr, id, n.name, info)
+		if m.fillVirtual(&out.Attr, id, n.name, info); isOfCache(n.name) {
+			out.SetTimeout(validity)
+		}
 	case n.local != nil:
 		m.fillLocal(&out.Attr, n.local)
 	default:

@@ -29,6 +29,7 @@ import (
 	"etcpve/cfs/consensus"
 	"etcpve/cfs/format/clusterlog"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treecache"
 	"etcpve/cfs/layout/txdir"
 	"etcpve/cfs/mount/bell"
 	"etcpve/cfs/mount/device"
@@ -127,6 +128,7 @@ type Mount struct {
 	names    *virtual.Names
 	known    knownDirs
 	views    *virtual.Root
+	stamps   *treecache.Stamps
 	queue    queue
 	savers   openers.Recent
 	claims   claims
@@ -147,10 +149,16 @@ type Mount struct {
 // New mounts the file system and serves it until Close or until it is
 // unmounted from outside.
 func New(cfg Config) (*Mount, error) {
+	stamps, err := treecache.NewStamps()
+	if err != nil {
+		return nil, fmt.Errorf("mount %s: %w", cfg.Dir, err)
+	}
+	cfg.Tree.Observe(stamper{stamps})
 	m := &Mount{
 		RawFileSystem: fuse.NewDefaultRawFileSystem(),
 		rules:         rules{cfg: cfg, rejected: virtual.NewRejected()},
 		events:        virtual.NewEvents(),
+		stamps:        stamps,
 		start:         cfg.Now(),
 		done:          make(chan struct{}),
 		served:        make(chan struct{}),

@@ -42,6 +42,9 @@ func (m *Mount) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.
 	if !ok {
 		return nil, fuse.EBADF
 	}
+	if h.answers != nil {
+		return fuse.ReadResultData(h.answers.Read(in.Offset, int(in.Size))), fuse.OK
+	}
 	if h.stream != nil {
 		// Waiting is right even with O_NONBLOCK: the kernel cannot be told when
 		// there is something to read, and many runtimes set the flag by themselves.

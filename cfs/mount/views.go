@@ -5,6 +5,7 @@ import (
 	"etcpve/cfs/format/journal"
 	"etcpve/cfs/format/rights"
 	"etcpve/cfs/layout"
+	"etcpve/cfs/layout/treecache"
 	"etcpve/cfs/mount/users"
 	"etcpve/cfs/mount/virtual"
 	"etcpve/cfs/status"
@@ -38,6 +39,7 @@ func (m *Mount) newViews() *virtual.Root {
 	v.Hide(virtual.AuthorName, virtual.File{Mode: 0o600, Render: func(uint32) []byte { return nil }})
 	v.Hide(layout.VouchFile, virtual.WritableFile{File: virtual.File{Mode: 0o600, Render: func(uint32) []byte { return nil }, Store: m.vouched.Add}})
 	v.Hide(clusterlog.File, virtual.Audit{Log: m.cfg.ClusterLog, Record: m.cfg.Audit})
+	v.Hide(treecache.Dir, virtual.TreeCache{})
 	v.Hide(layout.ClaimedDir, &m.claimedTasks)
 	v.Hide(rights.File, virtual.File{Mode: 0o600, Unsized: true, Render: func(uint32) []byte { return m.users.Render() }})
 	v.Hide(virtual.EventsName, file(func(uint32) []byte { return nil }))

@@ -54,6 +54,9 @@ func (t *Tree) Restore(s State) ([]Change, error) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if t.observer != nil {
+		t.observer.ChangeAll()
+	}
 	changes := difference(t, fresh)
 	// Counters and list versions only ever rise, or readers would miss the change.
 	for vmid, g := range fresh.guests.byID { // readers cache a configuration by its version

@@ -50,7 +50,8 @@ type Tree struct {
 	version  uint64
 	index    uint64
 	bytes    int
-	reads    *reads // of a Stage alone
+	reads    *reads   // of a Stage alone
+	observer Observer // may be nil
 }
 
 // New returns an empty tree.

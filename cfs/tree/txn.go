@@ -136,6 +136,9 @@ func (x *Txn) Publish() {
 	t := x.t
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if t.observer != nil {
+		x.announce(t.observer)
+	}
 	for p, inode := range x.names {
 		t.link(p, inode)
 	}

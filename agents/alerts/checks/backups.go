@@ -20,7 +20,6 @@ import (
 // A backupCheck compares the backups of the node's guests with the schedules of their jobs.
 type backupCheck struct {
 	Options
-	backups   lastgood.Reader
 	firstSeen map[string]time.Time // since when this agent has seen a guest in a job, by the ID of the problem
 }
 
@@ -28,7 +27,7 @@ func (c *backupCheck) look(_ context.Context, s *Snapshot) (all []problem.Findin
 	backupJobs, e1 := backup.ReadJobs(c.Tree, backup.Task)
 	cluster, e2 := backup.Look(c.Tree)
 	defaults, _, e3 := backup.Defaults(c.BackupDefaults)
-	report, e4 := c.backups.Read(c.Tree, s.Now, func(g layout.Guest) bool { return g.Node == c.Node })
+	report, e4 := lastgood.Read(c.Tree, s.Now, func(g layout.Guest) bool { return g.Node == c.Node })
 	if err := errors.Join(e1, e2, e3, e4); err != nil {
 		return nil, err
 	}

@@ -15,7 +15,6 @@ import (
 	hafiles "etcpve/agents/ha/files"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
-	"etcpve/agents/kit/reading"
 	"etcpve/agents/kit/sample"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/corosync"
@@ -136,21 +135,13 @@ func (s *Snapshot) isFirstNode(node string) bool {
 // HasQuorum reports whether the node belongs to a majority, or to no cluster.
 func (s *Snapshot) HasQuorum() bool { return s.Members.Quorate || !s.Members.Cluster }
 
-// A Reader takes snapshots, and parses only what has changed.
-type Reader struct {
-	guests reading.Virtual[map[uint32]layout.Guest]
-	labels reading.Virtual[map[uint32]vmlist.Labels]
-}
-
 // Read takes a snapshot of a mounted tree.
-func (r *Reader) Read(o Options, now time.Time) (*Snapshot, error) {
+func Read(o Options, now time.Time) (*Snapshot, error) {
 	s := &Snapshot{Now: now}
 	var e1, e2, e3, e4 error
 	s.Members, e1 = view.Of(o.Tree).Members()
-	s.Guests, e2 = r.guests.Read(o.Tree, vmlist.File, guestsByVMID)
-	s.Labels, e3 = r.labels.Read(o.Tree, vmlist.LabelsFile, func(text []byte) (map[uint32]vmlist.Labels, error) {
-		return vmlist.ParseLabels(string(text)), nil
-	})
+	s.Guests, e2 = guestsByVMID(view.Of(o.Tree))
+	s.Labels, e3 = view.Of(o.Tree).GuestLabels()
 	if errors.Is(e3, fs.ErrNotExist) {
 		e3 = nil
 	}
@@ -168,11 +159,11 @@ func (r *Reader) Read(o Options, now time.Time) (*Snapshot, error) {
 	return s, errors.Join(e1, e2, e3, e4, e5)
 }
 
-func guestsByVMID(list []byte) (map[uint32]layout.Guest, error) {
-	guests, err := vmlist.Parse(list)
+func guestsByVMID(v *view.View) (map[uint32]layout.Guest, error) {
+	guests, err := v.GuestList()
 	byVMID := make(map[uint32]layout.Guest, len(guests))
 	for _, g := range guests {
-		byVMID[g.VMID] = g
+		byVMID[g.VMID] = g.Guest
 	}
 	return byVMID, err
 }

@@ -72,7 +72,7 @@ func findings(t *testing.T, check string, files map[string]string) (all []string
 		Run: func(_ context.Context, c host.Command) ([]byte, error) {
 			return []byte(cmp.Or(files["output of "+c.Argv[0]], clusterStatus)), nil
 		}}
-	s, err := new(Reader).Read(o, now)
+	s, err := Read(o, now)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,9 +9,9 @@ import (
 )
 
 // Gauges calls add for each value that Prometheus gets, of all guests. Labels alternate between name and value.
-func (r *Reader) Gauges(tree pvefs.Tree, add func(name, help string, value float64, labels ...string)) error {
+func Gauges(tree pvefs.Tree, add func(name, help string, value float64, labels ...string)) error {
 	now := time.Now()
-	report, err := r.Read(tree, now, nil)
+	report, err := Read(tree, now, nil)
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,7 @@
 // Package lastgood finds each guest's last good backup, verification, off-site copy and replica.
 //
 // The Agent of each node lists the backups on its storages in the background, and publishes the newest ones in
-// status documents. A Reader on any node combines those, so it never waits for a storage or for another node.
+// status documents. Read on any node combines those, so it never waits for a storage or for another node.
 //
 // A backup is good if it exists, belongs to the guest that has its VMID now, has failed neither a verification
 // nor a boot test, and does not lack the data of a volume.

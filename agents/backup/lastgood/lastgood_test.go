@@ -88,10 +88,10 @@ func describe(f Fact) string {
 }
 
 // awaitFacts waits until the report has one line of some facts for each guest.
-func awaitFacts(t testing.TB, r *Reader, tree pvefs.Tree, pick func(Guest) []Fact, want ...string) {
+func awaitFacts(t testing.TB, tree pvefs.Tree, pick func(Guest) []Fact, want ...string) {
 	t.Helper()
 	await.Poller{Yield: true}.Until(t, "the report", func() error {
-		report, err := r.Read(tree, time.Now(), nil)
+		report, err := Read(tree, time.Now(), nil)
 		if err != nil {
 			return err
 		}
@@ -125,26 +125,25 @@ func TestANodeReportsTheBackupsOfTheWholeCluster(t *testing.T) {
 	addArchive(t, disk, 100, hour(3), migrated)
 	newest := addArchive(t, disk, 100, hour(4), migrated)
 	addArchive(t, share, 101, hour(1), replaced)
-	var r Reader
-	awaitFacts(t, &r, n1.Tree, onlyBackup, "100 unknown", "101 unknown", "102 unknown")
+	awaitFacts(t, n1.Tree, onlyBackup, "100 unknown", "101 unknown", "102 unknown")
 
 	await.True(t, "n2 has the storages", func() bool { _, _, err := n2.Find("disk"); return err == nil })
 	runAgent(t, n1)
 	runAgent(t, n2)
-	awaitFacts(t, &r, n1.Tree, onlyBackup, "100 4@n2/disk", "101 1@/share", "102 none")
+	awaitFacts(t, n1.Tree, onlyBackup, "100 4@n2/disk", "101 1@/share", "102 none")
 
 	must(t, series.Failure{VMID: 100, Created: hour(3), Reason: series.NotBooted}.Record(t.Context(), n2.Tree))
 	must(t, n2.Free(t.Context(), "disk:backup/"+newest))
 	must(t, n1.Tree.Remove("nodes/n1/qemu-server/101.conf"))
 	addGuest(t, n1, 101)
-	awaitFacts(t, &r, n1.Tree, onlyBackup, "100 2@n2/disk", "101 none", "102 none")
+	awaitFacts(t, n1.Tree, onlyBackup, "100 2@n2/disk", "101 none", "102 none")
 
 	addArchive(t, share, 100, hour(5), migrated)
 	n2.NoteChangedBackups("share")
-	awaitFacts(t, &r, n1.Tree, onlyBackup, "100 5@/share", "101 none", "102 none")
+	awaitFacts(t, n1.Tree, onlyBackup, "100 5@/share", "101 none", "102 none")
 
 	nodes[1].Stop()
-	awaitFacts(t, &r, n1.Tree, onlyBackup, "100 5@/share+", "101 unknown", "102 unknown")
+	awaitFacts(t, n1.Tree, onlyBackup, "100 5@/share+", "101 unknown", "102 unknown")
 }
 
 const servers = `dir: local
@@ -194,15 +193,14 @@ func TestWhatCountsAsGood(t *testing.T) {
 		return listings[s.ID], ctx.Err()
 	}}
 	runAgent(t, c)
-	var r Reader
 	all := func(g Guest) []Fact { return []Fact{g.Backup, g.Verification, g.OffSite} }
 	const unknown = " unknown unknown unknown"
-	awaitFacts(t, &r, c.Tree, all, "100 4@/near+ 5@/near+ unknown", "101"+unknown, "102 2@/near+ unknown unknown", "103"+unknown, "104"+unknown, "105"+unknown, "106"+unknown)
+	awaitFacts(t, c.Tree, all, "100 4@/near+ 5@/near+ unknown", "101"+unknown, "102 2@/near+ unknown unknown", "103"+unknown, "104"+unknown, "105"+unknown, "106"+unknown)
 	close(isAnswering)
 	const none = " none none none"
-	awaitFacts(t, &r, c.Tree, all, "100 4@/near 5@/near 2@/far", "101"+none, "102 2@/near none none", "103"+none, "104"+none, "105 3@/far 4@/far 3@/far", "106 unknown none none")
+	awaitFacts(t, c.Tree, all, "100 4@/near 5@/near 2@/far", "101"+none, "102 2@/near none none", "103"+none, "104"+none, "105 3@/far 4@/far 3@/far", "106 unknown none none")
 
-	late, err := r.Read(c.Tree, time.Now().Add(2*maxPause), nil)
+	late, err := Read(c.Tree, time.Now().Add(2*maxPause), nil)
 	if must(t, err); late.Guests[0].Backup.State() != Unknown {
 		t.Errorf("listings that were not renewed give %s, want unknown", describe(late.Guests[0].Backup))
 	}
@@ -225,12 +223,12 @@ func TestOnlyAUsableReplicaCounts(t *testing.T) {
 		must(t, err)
 	}
 	mounted.ShowMembers(t, c.Tree.Dir(), `{"nodename":"n1","cluster":{"quorate":1},"nodelist":{"n1":{"online":1},"n2":{"online":1},"n3":{"online":0}}}`)
-	awaitFacts(t, new(Reader), c.Tree, func(g Guest) []Fact { return []Fact{g.Replica} },
+	awaitFacts(t, c.Tree, func(g Guest) []Fact { return []Fact{g.Replica} },
 		"100 -1@@remote/", "101 -0@n2/", "102 none", "103 none", "104 none", "105 unknown")
 }
 
 // manyGuests returns a node whose guests have 30 backups on each of two servers, once all are in its report.
-func manyGuests(t testing.TB, vmids []uint32) (storage.Catalog, *Reader) {
+func manyGuests(t testing.TB, vmids []uint32) storage.Catalog {
 	c := newCatalog(t, mounted.Node(t, "n1"), "n1")
 	must(t, c.Tree.Save(storage.File, []byte(servers)))
 	var listed []storage.Info
@@ -244,9 +242,8 @@ func manyGuests(t testing.TB, vmids []uint32) (storage.Catalog, *Reader) {
 	}
 	c.Plugins["pbs"] = listedPlugin{c.Plugins["dir"], func(context.Context, *storage.Config) ([]storage.Info, error) { return listed, nil }}
 	runAgent(t, c)
-	r := new(Reader)
-	awaitFacts(t, r, c.Tree, onlyBackup, want...)
-	return c, r
+	awaitFacts(t, c.Tree, onlyBackup, want...)
+	return c
 }
 
 func TestAListingMayNeedSeveralDocuments(t *testing.T) {
@@ -263,13 +260,9 @@ func BenchmarkRead3000Guests(b *testing.B) {
 	for i := range uint32(3000) {
 		vmids = append(vmids, 100+i)
 	}
-	c, r := manyGuests(b, vmids)
-	for name, reader := range map[string]func() *Reader{"first": func() *Reader { return new(Reader) }, "again": func() *Reader { return r }} {
-		b.Run(name, func(b *testing.B) {
-			for b.Loop() {
-				_, err := reader().Read(c.Tree, time.Now(), nil)
-				must(b, err)
-			}
-		})
+	c := manyGuests(b, vmids)
+	for b.Loop() {
+		_, err := Read(c.Tree, time.Now(), nil)
+		must(b, err)
 	}
 }

@@ -28,8 +28,7 @@ func Table(tree pvefs.Tree) []method.Method {
 }
 
 type domain struct {
-	tree   pvefs.Tree
-	reader Reader
+	tree pvefs.Tree
 }
 
 func maySeeStorage(c *method.Call, id string) bool {
@@ -37,7 +36,7 @@ func maySeeStorage(c *method.Call, id string) bool {
 }
 
 func (d *domain) report(_ context.Context, c *method.Call) (any, error) {
-	report, err := d.reader.Read(d.tree, time.Now(), func(g layout.Guest) bool { return reports.Includes(c, g.VMID) })
+	report, err := Read(d.tree, time.Now(), func(g layout.Guest) bool { return reports.Includes(c, g.VMID) })
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +79,7 @@ func putFact(row method.Record, key string, f Fact, withPlace bool) {
 }
 
 func (d *domain) unlisted(_ context.Context, c *method.Call) (any, error) {
-	report, err := d.reader.Read(d.tree, time.Now(), func(layout.Guest) bool { return false })
+	report, err := Read(d.tree, time.Now(), func(layout.Guest) bool { return false })
 	rows := []method.Record{}
 	for _, gap := range report.Gaps {
 		if maySeeStorage(c, gap.Storage) {

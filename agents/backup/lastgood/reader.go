@@ -5,12 +5,10 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/guests/replica"
-	"etcpve/agents/kit/reading"
 	"etcpve/agents/storage/series"
 	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/view"
@@ -18,21 +16,10 @@ import (
 	"etcpve/cfs/layout/pvefs"
 )
 
-// A Reader makes reports, and parses only the guests' records that have changed since its last one.
-// The zero Reader is ready for use on one tree, also by several goroutines. It needs root.
-type Reader struct {
-	prepare  sync.Once
-	series   reading.Files[string]
-	replicas reading.Files[*replica.Record] // nil for one that cannot be used
-}
-
 // Read reports on the guests of the whole cluster for which wanted is true, or on all if it is nil.
-// It reads nothing but the local mount.
-func (r *Reader) Read(tree pvefs.Tree, now time.Time, wanted func(layout.Guest) bool) (Report, error) {
+// It reads nothing but the local mount, and needs root.
+func Read(tree pvefs.Tree, now time.Time, wanted func(layout.Guest) bool) (Report, error) {
 	v := view.Of(tree)
-	r.prepare.Do(func() { r.setParsers(v) })
-	defer r.series.Sweep()
-	defer r.replicas.Sweep()
 	m, e1 := v.Members()
 	guests, e2 := v.Guests()
 	records, e3 := v.List(replica.Dir)
@@ -57,27 +44,15 @@ func (r *Reader) Read(tree pvefs.Tree, now time.Time, wanted func(layout.Guest) 
 		}
 		facts := blank
 		facts.Guest, facts.Backup.IsPartial = g, blank.Backup.IsPartial || inDumpdirs[g.VMID]
-		if err := r.addBackups(tree, &facts, s.entries[g.VMID]); err != nil {
+		if err := addBackups(v, &facts, s.entries[g.VMID]); err != nil {
 			return Report{}, err
 		}
 		if isReplicated[g.VMID] {
-			facts.Replica = r.newestReplica(tree, m, g.VMID)
+			facts.Replica = newestReplica(v, m, g.VMID)
 		}
 		report.Guests = append(report.Guests, facts)
 	}
 	return report, nil
-}
-
-func (r *Reader) setParsers(v *view.View) {
-	r.series.Parse = func(_ string, text []byte) string { return series.OfRecord(inventory.Parse(text)) }
-	r.replicas.Parse = func(name string, _ []byte) *replica.Record {
-		vmid, _ := layout.ParseVMID(name[len(replica.Dir)+1:]) // Read has made the name
-		record, err := replica.Read(v, vmid)                   // which also refuses that of an earlier guest
-		if err != nil {
-			return nil
-		}
-		return &record
-	}
 }
 
 // beforeAnyBackup returns the facts of a guest that has no backup in the places that were listed.
@@ -88,16 +63,23 @@ func beforeAnyBackup(gaps []Gap) (g Guest) {
 	return g
 }
 
+// A seriesName is the series of backups that a guest's record names.
+type seriesName string
+
+func seriesOf(record string) seriesName {
+	return seriesName(series.OfRecord(inventory.Parse([]byte(record))))
+}
+
 // addBackups takes those entries of a VMID that belong to its present guest.
-func (r *Reader) addBackups(tree pvefs.Tree, g *Guest, entries []placedEntry) error {
+func addBackups(v *view.View, g *Guest, entries []placedEntry) error {
 	if len(entries) == 0 {
 		return nil
 	}
-	name, err := r.series.Read(tree, inventory.Path(g.VMID))
+	name, err := view.ParsedFile(v, inventory.Path(g.VMID), seriesOf)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	present := series.Guest{Exists: true, Series: name}
+	present := series.Guest{Exists: true, Series: string(name)}
 	for _, e := range entries {
 		if e.kind != g.Kind || !present.Owns(e.series, e.created) {
 			continue
@@ -115,9 +97,9 @@ func (r *Reader) addBackups(tree pvefs.Tree, g *Guest, entries []placedEntry) er
 }
 
 // newestReplica looks at a guest's record of copies. Nobody watches over the copy on a node that is offline.
-func (r *Reader) newestReplica(tree pvefs.Tree, m members.Members, vmid uint32) (newest Fact) {
-	record, err := r.replicas.Read(tree, replica.Path(vmid))
-	if err != nil || record == nil {
+func newestReplica(v *view.View, m members.Members, vmid uint32) (newest Fact) {
+	record, err := replica.Read(v, vmid) // which also refuses that of an earlier guest
+	if err != nil {
 		return Fact{IsPartial: true}
 	}
 	for _, node := range slices.Sorted(maps.Keys(record.Copies)) {

@@ -4,7 +4,6 @@ package inventory
 
 import (
 	"errors"
-	"io/fs"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -12,12 +11,10 @@ import (
 	"time"
 
 	"etcpve/agents/kit/method"
-	"etcpve/agents/kit/reading"
 	"etcpve/agents/kit/sample"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/members"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/format/vmlist"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/pvefs"
 )
@@ -32,31 +29,21 @@ type Inventory struct {
 	samples sample.Samples
 }
 
-// Look reads the inventory of a tree.
-func Look(tree pvefs.Tree) (Inventory, error) { return new(Reader).Look(tree) }
-
-// A Reader looks again and again, from one goroutine at a time.
-type Reader struct {
-	guests  reading.Virtual[[]layout.Guest]
-	samples reading.Virtual[sample.Samples]
-}
-
-// Look reads the inventory of a tree, which shares what is unchanged with the one before.
-func (r *Reader) Look(tree pvefs.Tree) (i Inventory, err error) {
-	if i.members, err = view.Of(tree).Members(); err != nil {
+// Look reads the inventory of a tree, which shares its samples with other looks.
+func Look(tree pvefs.Tree) (i Inventory, err error) {
+	v := view.Of(tree)
+	if i.members, err = v.Members(); err != nil {
 		return i, err
 	}
 	i.Nodes = slices.Sorted(maps.Keys(i.members.Nodes))
 	if !i.members.Cluster {
 		i.Nodes = []string{i.members.Self}
 	}
-	var e1, e2, e3 error
-	i.Guests, e1 = r.guests.Read(tree, vmlist.File, vmlist.Parse)
+	list, e1 := v.GuestList()
+	i.Guests = list.Guests()
+	var e2, e3 error
 	i.Storages, _, e2 = storage.ReadConfigs(tree)
-	i.samples, e3 = r.samples.Read(tree, sample.File, func(text []byte) (sample.Samples, error) { return sample.Parse(string(text)), nil })
-	if errors.Is(e3, fs.ErrNotExist) {
-		e3 = nil
-	}
+	i.samples, e3 = view.Parsed(v, sample.File, sample.Parse)
 	return i, errors.Join(e1, e2, e3)
 }
 

@@ -10,12 +10,10 @@ import (
 	"etcpve/agents/access"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
-	"etcpve/agents/kit/reading"
 	"etcpve/agents/kit/sample"
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/format/vmlist"
 	"etcpve/cfs/layout/pvefs"
 )
 
@@ -44,13 +42,12 @@ type Runner interface {
 // A domain is the functions of the methods.
 type domain struct {
 	Options
-	shown    *reading.Files[vmlist.Labels] // of guests, in lists
 	surveyor *surveyor
 }
 
 // Table returns all methods.
 func Table(o Options) []method.Method {
-	d := domain{o, &reading.Files[vmlist.Labels]{Parse: labelsOf}, &surveyor{configs: reading.Files[sample.Guest]{Parse: configured}}}
+	d := domain{o, &surveyor{}}
 	return method.Table(nil, append(slices.Concat(d.mappings(), d.servers(), d.jobs(), d.models(), d.profileMethods(), d.definition(), d.membership(), d.witness()), []method.Method{
 		d.volumeUsersMethod(),
 		d.guestIDMethod(),

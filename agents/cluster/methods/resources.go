@@ -14,6 +14,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/sample"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/format/vmlist"
 	"etcpve/cfs/layout"
 )
@@ -125,26 +126,20 @@ func pools(have inventory.Inventory, rules access.Rules, c *method.Call) (all []
 var services = map[layout.Kind]string{layout.QEMU: "vm", layout.LXC: "ct"}
 
 // guestAt is the guest whose configuration has a path.
-func guestAt(path string) layout.Guest {
-	g, _ := layout.GuestOf(path)
-	return g
-}
-
-func labelsOf(path string, content []byte) vmlist.Labels {
-	g := guestAt(path)
+func labelsOf(g layout.Guest, text string) vmlist.Labels {
 	vmid := strconv.FormatUint(uint64(g.VMID), 10)
-	return vmlist.ParseLabels(vmid + " " + strings.Join(guest.Labels(g, content), "\n"+vmid+" "))[g.VMID]
+	return vmlist.ParseLabels(vmid + " " + strings.Join(guest.Labels(g, []byte(text)), "\n"+vmid+" "))[g.VMID]
 }
 
 // labels returns how to find what a list shows of a guest's configuration. The file system
 // has it for all guests in one file; a tree that has none is looked through.
 func (d domain) labels() func(layout.Guest) vmlist.Labels {
-	parse := func(text []byte) (map[uint32]vmlist.Labels, error) { return vmlist.ParseLabels(string(text)), nil }
-	if all, err := d.surveyor.labels.Read(d.Tree, vmlist.LabelsFile, parse); err == nil {
+	v := view.Of(d.Tree)
+	if all, err := v.GuestLabels(); err == nil {
 		return func(g layout.Guest) vmlist.Labels { return all[g.VMID] }
 	}
 	return func(g layout.Guest) vmlist.Labels {
-		l, _ := d.shown.Read(d.Tree, g.Path()) // which has no file for a moment when it moves or goes
+		l, _ := view.ParsedFile(v, g.Path(), func(text string) vmlist.Labels { return labelsOf(g, text) }) // which has no file for a moment when it moves or goes
 		return l
 	}
 }

@@ -13,7 +13,6 @@ import (
 	"etcpve/agents/cluster/inventory"
 	guestview "etcpve/agents/guest/view"
 	"etcpve/agents/kit/method"
-	"etcpve/agents/kit/reading"
 	"etcpve/agents/kit/sample"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/holding"
@@ -52,11 +51,7 @@ type surveyor struct {
 	flight singleflight.Group
 	begun  atomic.Uint64
 
-	// What follows is used within the flight.
-	inventory inventory.Reader
-	labels    reading.Virtual[map[uint32]vmlist.Labels]
-	rows      map[uint32]*row             // of the last survey
-	configs   reading.Files[sample.Guest] // what the files of new guests say
+	rows map[uint32]*row // of the last survey; used within the flight
 }
 
 // survey returns one that began after the call, so callers always see their own changes.
@@ -73,7 +68,7 @@ func (d domain) survey(ctx context.Context) (*survey, error) {
 // takeSurvey reads the tree. Rows whose facts are the same as before are not written again.
 func (d domain) takeSurvey() (s *survey, err error) {
 	s = &survey{number: d.surveyor.begun.Add(1)}
-	if s.have, err = d.surveyor.inventory.Look(d.Tree); err != nil {
+	if s.have, err = inventory.Look(d.Tree); err != nil {
 		return nil, err
 	}
 	if s.care, err = d.care(); err != nil {
@@ -105,8 +100,6 @@ func (d domain) takeSurvey() (s *survey, err error) {
 		rows[g.VMID], s.guests = r, append(s.guests, r)
 	}
 	d.surveyor.rows = rows
-	d.surveyor.configs.Sweep()
-	d.shown.Sweep()
 	return s, nil
 }
 
@@ -126,7 +119,7 @@ func (d domain) completeSample(g layout.Guest, s sample.Guest) sample.Guest {
 	if s.VMID != 0 && (s.Up() || s.Name != guestview.DefaultTitle(g.Kind, g.VMID)) {
 		return s
 	}
-	file, err := d.surveyor.configs.Read(d.Tree, g.Path())
+	file, err := view.ParsedFile(view.Of(d.Tree), g.Path(), func(text string) sample.Guest { return configured(g, text) })
 	if err != nil { // it has moved or gone
 		return s
 	}
@@ -136,9 +129,8 @@ func (d domain) completeSample(g layout.Guest, s sample.Guest) sample.Guest {
 }
 
 // configured is what a guest's configuration tells of its first sample.
-func configured(path string, content []byte) sample.Guest {
-	g := guestAt(path)
-	c, _ := guest.Parse(g.Kind, g.VMID, string(content)) // what can be read counts
+func configured(g layout.Guest, text string) sample.Guest {
+	c, _ := guest.Parse(g.Kind, g.VMID, text) // what can be read counts
 	v := guestview.Guest{Config: c}
 	s := sample.Guest{Name: cmp.Or(c.Main.Get("name"), c.Main.Get("hostname")), Template: schema.IsTrue(c.Main.Get("template"), false),
 		Memory: sample.Count(int64(v.Memory()) << 20), Disk: sample.Count(v.BootDisk())}

@@ -115,7 +115,7 @@ func New(o Options) *Agent {
 	a.last.reader = a.newReader()
 	a.loop = sync.OnceValue(func() *reconcile.Loop {
 		return reconcile.NewLoop(a, reconcile.Options{
-			Name: "firewall", Tree: a.Tree, Node: a.Node, Log: a.Log, Resync: resync, Keys: reconcile.OneKey(key), Events: a.again, CacheFiles: true,
+			Name: "firewall", Tree: a.Tree, Node: a.Node, Log: a.Log, Resync: resync, Keys: reconcile.OneKey(key), Events: a.again,
 		})
 	})
 	return a

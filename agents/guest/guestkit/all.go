@@ -1,16 +1,13 @@
 package guestkit
 
 import (
-	"bytes"
 	"errors"
 	"io/fs"
 	"os"
 	"slices"
 	"strings"
-	"sync/atomic"
 
 	"etcpve/cfs/format/view"
-	"etcpve/cfs/format/vmlist"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/pvefs"
 )
@@ -22,28 +19,8 @@ func All(tree pvefs.Tree) ([]layout.Guest, error) {
 	if tree.IsAtomic() { // a transaction has no list, but no guest moves in it by itself
 		return view.Of(tree).Guests()
 	}
-	text, err := tree.ReadFile(vmlist.File)
-	if err != nil {
-		return nil, err
-	}
-	known := lastList.Load()
-	if known == nil || !bytes.Equal(known.text, text) {
-		guests, err := vmlist.Parse(text)
-		if err != nil {
-			return nil, err
-		}
-		known = &parsedList{text, guests}
-		lastList.Store(known)
-	}
-	return slices.Clone(known.guests), nil
-}
-
-// lastList spares the agents of a process parsing the same list in each of their rounds.
-var lastList atomic.Pointer[parsedList]
-
-type parsedList struct {
-	text   []byte
-	guests []layout.Guest
+	list, err := view.Of(tree).GuestList()
+	return list.Guests(), err
 }
 
 // Filed returns the VMIDs for which a directory has a file with one of the endings; none if it is missing.

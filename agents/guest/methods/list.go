@@ -8,10 +8,10 @@ import (
 	"io/fs"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
-	"etcpve/agents/guest/view"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/holding"
@@ -22,7 +22,7 @@ import (
 const listedAtOnce = 16
 
 // list shows the guests of a node that the caller may see. A stray is listed where it runs.
-func (d Domain) list(ctx context.Context, c *method.Call, cache *view.Cache) (any, error) {
+func (d Domain) list(ctx context.Context, c *method.Call) (any, error) {
 	if err := d.passOn(c); err != nil {
 		return nil, err
 	}
@@ -46,17 +46,18 @@ func (d Domain) list(ctx context.Context, c *method.Call, cache *view.Cache) (an
 
 	records, unreadable := make([]method.Record, len(vmids)), make([]error, len(vmids))
 	samples, full := node.Samples(), c.Bool("full")
-	defer cache.Sweep()
 	var looks errgroup.Group
-	looks.SetLimit(listedAtOnce)
-	for i, vmid := range vmids {
-		look := func() error {
-			g, err := cache.LoadRunning(node, vmid)
+	var taken atomic.Int64
+	look := func() error { // a goroutine for each guest would have to grow its stack each time
+		for i := int(taken.Add(1)) - 1; i < len(vmids); i = int(taken.Add(1)) - 1 {
+			g, err := node.LoadRunning(vmids[i])
 			if unreadable[i] = err; err == nil {
-				records[i] = method.Record(d.Driver.Figures(ctx, node.Name, g, samples[vmid], full))
+				records[i] = method.Record(d.Driver.Figures(ctx, node.Name, g, samples[vmids[i]], full))
 			}
-			return nil
 		}
+		return nil
+	}
+	for range min(listedAtOnce, len(vmids)) {
 		looks.Go(func() error { return reconcile.Recover(cmp.Or(d.Log, slog.Default()), look) })
 	}
 	if err := looks.Wait(); err != nil {

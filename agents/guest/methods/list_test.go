@@ -42,7 +42,7 @@ func listGuests(t *testing.T, guests int, observe func(vmid uint32)) ([]method.R
 			t.Fatal(err)
 		}
 	}
-	answer, err := d.list(t.Context(), &method.Call{Caller: method.Administrator, Rights: method.All{}, Values: schema.Values{"node": "n1"}}, view.NewCache())
+	answer, err := d.list(t.Context(), &method.Call{Caller: method.Administrator, Rights: method.All{}, Values: schema.Values{"node": "n1"}})
 	records, _ := answer.([]method.Record)
 	return records, err
 }

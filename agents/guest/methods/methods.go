@@ -101,10 +101,8 @@ func audit() []method.Need { return method.On("/vms/{vmid}", "VM.Audit") }
 
 // reading are the methods that show guests as they are.
 func (d Domain) reading() []method.Method {
-	listed := view.NewCache()
-	list := func(ctx context.Context, c *method.Call) (any, error) { return d.list(ctx, c, listed) }
 	return []method.Method{
-		{At: "GET /nodes/{node}/{kind}", Tool: "{tool} list", Text: "List the guests of a node.", Do: list, Below: "vmid", Keys: d.keys("list", nil)},
+		{At: "GET /nodes/{node}/{kind}", Tool: "{tool} list", Text: "List the guests of a node.", Do: d.list, Below: "vmid", Keys: d.keys("list", nil)},
 		{At: "GET" + one, Text: "List the API paths for a guest.", Below: "subdir"},
 		{At: "GET" + one + "/status", Text: "List the API paths for a guest's status and power actions.", Below: "subdir"},
 		{At: "GET" + one + "/status/current", Text: "Show a guest's status and its CPU, memory, disk and network usage.", Needs: audit(), Do: d.aboutRunning(current)},

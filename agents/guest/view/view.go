@@ -27,9 +27,8 @@ type Node struct {
 // A Guest is a configuration file as it was read.
 type Guest struct {
 	*guest.Config
-	Path  string // relative to the tree
-	tree  pvefs.Tree
-	cache *Cache // may be nil
+	Path string // relative to the tree
+	tree pvefs.Tree
 }
 
 // files are the configurations of the node's guests.
@@ -94,15 +93,16 @@ func (g Guest) CPUs() int {
 func (g Guest) BootDisk() int64 {
 	boot, _ := g.Main.Values(g.Kind, "boot") // what cannot be read names no disk
 	keys := append(schema.SplitList(boot["order"]), g.Main.Get("bootdisk"))
-	for _, volume := range guest.Volumes(g.Kind, g.Main) {
+	volumes := guest.Volumes(g.Kind, g.Main)
+	for _, volume := range volumes {
 		keys = append(keys, volume.Key)
 	}
 	for _, key := range keys {
-		value, there := g.Main.Lookup(key)
-		volume, err := guest.ParseVolume(g.Kind, key, value)
-		if !there || err != nil || volume.IsCDROM() || volume.IsCloudInit() {
+		i := slices.IndexFunc(volumes, func(v guest.Volume) bool { return v.Key == key })
+		if i < 0 || volumes[i].IsCDROM() || volumes[i].IsCloudInit() {
 			continue
 		}
+		volume := volumes[i]
 		size, _ := schema.ParseSize(volume.Options["size"]) // 0 if it is not known
 		recorded, err := g.recordedVolumes()
 		if known := recorded[volume.Volume]; err == nil && known.Contradicts(size) {
@@ -113,14 +113,13 @@ func (g Guest) BootDisk() int64 {
 	return 0
 }
 
+// recordedVolumes are those of a guest's record, by their names.
+type recordedVolumes map[string]inventory.Volume
+
 // recordedVolumes returns the volumes in the guest's record.
-func (g Guest) recordedVolumes() (map[string]inventory.Volume, error) {
+func (g Guest) recordedVolumes() (recordedVolumes, error) {
 	if g.tree == (pvefs.Tree{}) {
 		return nil, nil
 	}
-	if g.cache != nil {
-		return g.cache.volumes.Read(g.tree, inventory.Path(g.VMID))
-	}
-	record, err := inventory.Read(tree.Of(g.tree), g.VMID)
-	return record.Volumes, err
+	return tree.Parsed(tree.Of(g.tree), inventory.Path(g.VMID), func(text string) recordedVolumes { return inventory.Parse([]byte(text)).Volumes })
 }

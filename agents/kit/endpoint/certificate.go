@@ -6,9 +6,9 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 
-	"etcpve/agents/kit/reading"
 	"etcpve/cfs/format/pveproxy"
 	"etcpve/cfs/layout/pvefs"
 )
@@ -17,12 +17,11 @@ import (
 // at any time. One that cannot be used is logged, and the next counts. Nobody may change the result.
 // The settings file is /etc/default/pveproxy, which may name a key outside the tree.
 func CertificateOf(tree pvefs.Tree, node, settingsFile string, log *slog.Logger) func() (*tls.Certificate, error) {
-	pairs := &keyPairs{}
-	pairs.files.Parse = func(_ string, text []byte) string { return string(text) }
-	keyFiles := &reading.Files[string]{Parse: func(_ string, text []byte) string { return pveproxy.Parse(string(text)).KeyFile }}
+	pairs := &keyPairs{tree: tree}
 	return func() (*tls.Certificate, error) {
 		custom, cluster := tree.Path("nodes", node, Certificates[0]), tree.Path("nodes", node, Certificates[1])
-		keyFile, _ := readAnywhere(keyFiles, settingsFile) // an absent file names none, and an unreadable one closes the API's port
+		settings, _ := os.ReadFile(settingsFile) // an absent file names none, and an unreadable one closes the API's port
+		keyFile := pveproxy.Parse(string(settings)).KeyFile
 		for _, paths := range [][2]string{{custom + ".pem", keyFile}, {custom + ".pem", custom + ".key"}, {cluster + ".pem", cluster + ".key"}} {
 			if paths[1] == "" {
 				continue
@@ -39,15 +38,10 @@ func CertificateOf(tree pvefs.Tree, node, settingsFile string, log *slog.Logger)
 	}
 }
 
-// readAnywhere reads a file that need not be in the tree.
-func readAnywhere(files *reading.Files[string], path string) (string, error) {
-	return files.Read(pvefs.At(filepath.Dir(path)), filepath.Base(path))
-}
-
-// keyPairs saves reading and checking the same private key for each connection.
+// keyPairs saves checking the same private key for each connection.
 type keyPairs struct {
-	files reading.Files[string]
-	last  atomic.Pointer[keyPair]
+	tree pvefs.Tree
+	last atomic.Pointer[keyPair]
 }
 
 type keyPair struct {
@@ -55,12 +49,21 @@ type keyPair struct {
 	parsed     tls.Certificate
 }
 
+// read reads a file that need not be in the tree.
+func (p *keyPairs) read(path string) (string, error) {
+	if name, isInTree := strings.CutPrefix(filepath.Clean(path), p.tree.Path()+"/"); isInTree {
+		return p.tree.ReadString(name)
+	}
+	content, err := os.ReadFile(path)
+	return string(content), err
+}
+
 func (p *keyPairs) load(chainFile, keyFile string) (*tls.Certificate, error) {
-	chain, err := readAnywhere(&p.files, chainFile)
+	chain, err := p.read(chainFile)
 	if err != nil {
 		return nil, err
 	}
-	key, err := readAnywhere(&p.files, keyFile)
+	key, err := p.read(keyFile)
 	if err != nil {
 		return nil, err
 	}

@@ -152,7 +152,7 @@ func (a hanging) Apply(ctx context.Context, key string, action light) error {
 func TestAnOverdueKeySaysSo(t *testing.T) {
 	tree := pvefs.At(newMount(t))
 	lamp, o := newLamp(tree)
-	w, err := newWatcher(tree, o.Watches, newInputs(), nil, o.Log) // outside of virtual time
+	w, err := newWatcher(tree, o.Watches, newInputs(), o.Log) // outside of virtual time
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -79,9 +79,9 @@ const planParallel = 8
 
 // isChangedBy reports whether files would change what is desired of key.
 func (r *runner[D, O, A]) isChangedBy(key string, files map[string][]byte) bool {
-	recording, reads := r.planned.Recording()
+	recording, reads := r.view.Recording()
 	before, err := r.agent.Desired(recording, key)
-	changed := r.planned.With(files)
+	changed := r.view.With(files)
 	if !slices.ContainsFunc(changed.Replaced(), reads.Affected) {
 		return false
 	}
@@ -92,7 +92,7 @@ func (r *runner[D, O, A]) isChangedBy(key string, files map[string][]byte) bool 
 // preview returns the plan of key for a tree with other files. It waits for a run of the key.
 func (r *runner[D, O, A]) preview(ctx context.Context, key string, files map[string][]byte) KeyPlan {
 	p := KeyPlan{Key: key}
-	desired, err := r.desired(r.planned.With(files), key)
+	desired, err := r.desired(r.view.With(files), key)
 	if f, ok := r.agent.(Forecaster[D]); ok && err == nil && len(files) > 0 {
 		desired = f.Forecast(desired)
 	}

@@ -12,11 +12,6 @@ import (
 )
 
 func TestFilesThatDesiredReadsAreWatched(t *testing.T) {
-	t.Run("read each time", func(t *testing.T) { testWatchedInputs(t, false) })
-	t.Run("cached", func(t *testing.T) { testWatchedInputs(t, true) })
-}
-
-func testWatchedInputs(t *testing.T, cached bool) {
 	t.Parallel()
 	tree := pvefs.At(newTree(t, "lamps", "shades"))
 	write(t, tree, "shades/a", "red")
@@ -24,7 +19,7 @@ func testWatchedInputs(t *testing.T, cached bool) {
 	write(t, tree, "lamps/2", "@later/b")
 	write(t, tree, "lamps/3", "@top")
 	a, o := newLamp(tree)
-	o.CacheFiles, o.Resync = cached, 1<<62 // only events count
+	o.Resync = 1 << 62 // only events count
 	loop := start(t, a, o)
 	eventually(t, "the first read", func() bool { return a.is("1") == "red" })
 	write(t, tree, "shades/a", "green")

@@ -61,10 +61,6 @@ type Options struct {
 	// cluster, and so seldom astray, that each look takes some of them in turn.
 	Resync time.Duration
 
-	// CacheFiles keeps the files that Desired has read until they change or the next resync. It is
-	// for an agent that reads thousands for one key, and whose actions write none of them.
-	CacheFiles bool
-
 	// Companion is another loop of the same agent, whose steps belong in the plans for changed files.
 	Companion *Loop
 
@@ -87,7 +83,6 @@ type Loop struct {
 	Options
 	runner keyRunner
 	inputs *inputs
-	cache  *fileCache // nil without CacheFiles
 	status *published
 	last   string // key that the last look in turn ended with
 	queue  *queue
@@ -113,11 +108,8 @@ func NewLoop[D, O any, A Action](agent Agent[D, O, A], o Options) *Loop {
 	log := o.Log.With("agent", o.Name)
 	l := &Loop{Options: o, inputs: newInputs()}
 	l.status = &published{Publisher: Publisher{Tree: o.Tree, Node: o.Node}, log: log, others: map[string]others{}, last: map[string]lastReport{}}
-	r := &runner[D, O, A]{agent: agent, planned: view.Of(o.Tree), tree: o.Tree, node: o.Node, status: l.status, log: log, rounds: orDefault(o.MaxRounds, maxRounds), early: o.ReportEarly}
-	if l.runner, r.watched = r, r.planned; o.CacheFiles {
-		l.cache = &fileCache{FS: o.Tree, files: map[string]cachedFile{}}
-		r.watched, r.planned = view.New(l.cache), view.New(cachePeeker{l.cache})
-	}
+	r := &runner[D, O, A]{agent: agent, view: view.Of(o.Tree), tree: o.Tree, node: o.Node, status: l.status, log: log, rounds: orDefault(o.MaxRounds, maxRounds), early: o.ReportEarly}
+	l.runner = r
 	return l
 }
 
@@ -129,7 +121,7 @@ func OneKey(key string) func(context.Context) ([]string, error) {
 // Run works until ctx ends and returns when every worker has stopped. A run in
 // progress sees ctx end and is waited for.
 func (l *Loop) Run(ctx context.Context) error {
-	w, err := newWatcher(l.Tree, l.Watches, l.inputs, l.cache, l.Log)
+	w, err := newWatcher(l.Tree, l.Watches, l.inputs, l.Log)
 	if err != nil {
 		return fmt.Errorf("%s: watch %s: %w", l.Name, l.Tree.Dir(), err)
 	}
@@ -165,7 +157,6 @@ func (l *Loop) Run(ctx context.Context) error {
 
 // rescan has every key looked at.
 func (l *Loop) rescan(ctx context.Context) {
-	l.cache.drop("")
 	l.status.rescans.Add(1)
 	keys, err := l.allKeys(ctx)
 	l.add(ctx, keys, true, err)
@@ -174,7 +165,6 @@ func (l *Loop) rescan(ctx context.Context) {
 
 // resync has the agent's own keys looked at, and as many others as are in turn.
 func (l *Loop) resync(ctx context.Context) {
-	l.cache.drop("")
 	own, e1 := l.ownKeys(ctx)
 	l.add(ctx, own, false, e1)
 	named, e2 := l.namedKeys()

@@ -266,7 +266,7 @@ func TestOwnChangesDoNotEndABackOff(t *testing.T) {
 	tree := pvefs.At(newTree(t, "nodes/n1", "lamps", ".holders"))
 	_, o := newLamp(tree)
 	watches := append(o.Watches, Watch{Dir: ".holders", Key: o.Watches[0].Key, Unlisted: true, KeepsBackoff: true})
-	w, err := newWatcher(tree, watches, newInputs(), nil, o.Log)
+	w, err := newWatcher(tree, watches, newInputs(), o.Log)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -24,16 +24,15 @@ const backlogPause = 100 * time.Millisecond
 
 // A runner does one run of one key for an agent.
 type runner[D, O any, A Action] struct {
-	agent   Agent[D, O, A]
-	watched *view.View // for real runs: the tree, through the loop's cache if it has one
-	planned *view.View // for plans: the same, but it adds nothing to the cache
-	tree    pvefs.Tree
-	node    string
-	status  *published
-	log     *slog.Logger
-	rounds  int
-	early   bool // see Options.ReportEarly
-	busy    keyLocks
+	agent  Agent[D, O, A]
+	view   *view.View
+	tree   pvefs.Tree
+	node   string
+	status *published
+	log    *slog.Logger
+	rounds int
+	early  bool // see Options.ReportEarly
+	busy   keyLocks
 }
 
 // run brings key to its desired state and publishes the outcome.
@@ -115,7 +114,7 @@ func (r *runner[D, O, A]) settle(ctx context.Context, key string, w *watcher, st
 }
 
 func (r *runner[D, O, A]) plan(ctx context.Context, key string, w *watcher, status *runStatus) (desired D, observed O, plan []A, err error) {
-	w.follow(key, r.watched, func(v *view.View) { desired, err = r.desired(v, key) })
+	w.follow(key, r.view, func(v *view.View) { desired, err = r.desired(v, key) })
 	known := desired
 	progressOf(ctx).onOverdue(func(n notice, isOverdue bool) {
 		if isOverdue {

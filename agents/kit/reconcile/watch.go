@@ -35,7 +35,6 @@ type watcher struct {
 	root    pvefs.Tree
 	watches []Watch
 	inputs  *inputs
-	cache   *fileCache
 	notify  *fsnotify.Watcher
 	log     *slog.Logger
 	done    chan struct{}
@@ -48,7 +47,7 @@ type watcher struct {
 // An identity tells a directory from another one at the same path.
 type identity struct{ dev, ino uint64 }
 
-func newWatcher(root pvefs.Tree, watches []Watch, in *inputs, cache *fileCache, log *slog.Logger) (*watcher, error) {
+func newWatcher(root pvefs.Tree, watches []Watch, in *inputs, log *slog.Logger) (*watcher, error) {
 	notify, err := fsnotify.NewBufferedWatcher(4096)
 	if err != nil {
 		return nil, err
@@ -57,7 +56,6 @@ func newWatcher(root pvefs.Tree, watches []Watch, in *inputs, cache *fileCache, 
 		keys:    make(chan wakeUp),
 		root:    pvefs.At(filepath.Clean(root.Dir())),
 		inputs:  in,
-		cache:   cache,
 		dirs:    map[string]int{},
 		watches: watches,
 		notify:  notify,
@@ -96,7 +94,6 @@ func (w *watcher) watchDirs(dirs []string, n int) (late bool) {
 		if _, known := w.dirs[dir]; !known {
 			w.dirs[dir] = len(w.dirs)
 			w.refreshDir(dir, nil)
-			w.cache.drop("")
 		}
 		late = late || w.dirs[dir] >= n
 	}
@@ -137,7 +134,6 @@ func (w *watcher) dispatch(ctx context.Context, event fsnotify.Event) {
 	if err != nil || layout.IsTemporary(filepath.Base(path)) {
 		return
 	}
-	w.cache.drop(path)
 	keepsBackoff := slices.ContainsFunc(w.watches, func(watch Watch) bool { return watch.KeepsBackoff && filepath.Clean(watch.Dir) == filepath.Dir(path) })
 	for _, key := range sortedKeys(append(keysNamedBy(w.watches, path), w.inputs.affected(path)...)) {
 		w.send(ctx, wakeUp{key, keepsBackoff})
@@ -200,7 +196,7 @@ func identify(path string) (identity, bool) {
 // Notify calls changed with the key of each entry that changes in the watched directories, and with ""
 // if events may have been lost, until ctx ends. It is for an agent that has a loop of its own.
 func Notify(ctx context.Context, tree pvefs.Tree, watches []Watch, log *slog.Logger, changed func(key string)) error {
-	w, err := newWatcher(tree, watches, newInputs(), nil, log)
+	w, err := newWatcher(tree, watches, newInputs(), log)
 	if err != nil {
 		return err
 	}

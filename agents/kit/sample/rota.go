@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"etcpve/agents/kit/reading"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/format/vmlist"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/pvefs"
@@ -27,7 +27,7 @@ type Rota struct {
 	Kind    layout.Kind
 	Started func() ([]uint32, error) // the guests that may be running
 
-	list     reading.Virtual[map[uint32]uint64]
+	list     vmlist.List
 	versions map[uint32]uint64 // of the configurations, in this round
 	resting  map[uint32]*Guest // the samples that still hold; nil while guests are few
 	round    uint32
@@ -36,7 +36,11 @@ type Rota struct {
 // Next returns the guests of the next round, or that it is for all of them.
 func (r *Rota) Next() (due []uint32, all bool) {
 	r.round = (r.round + 1) % renewEvery
-	versions, err := r.list.Read(r.Tree, vmlist.File, r.changed)
+	list, err := view.Of(r.Tree).GuestList()
+	if err == nil && !slices.Equal(list, r.list) {
+		r.takeList(list)
+	}
+	versions := r.versions
 	var started []uint32
 	if err == nil && len(versions) > few {
 		started, err = r.Started()
@@ -60,24 +64,19 @@ func (r *Rota) Next() (due []uint32, all bool) {
 	return due, false
 }
 
-// changed takes in another list of guests, and forgets the samples that it outdates.
-func (r *Rota) changed(list []byte) (map[uint32]uint64, error) {
-	all, err := vmlist.Versions(list)
-	if err != nil {
-		return nil, err
-	}
+// takeList takes in another list of guests, and forgets the samples that it outdates.
+func (r *Rota) takeList(list vmlist.List) {
 	own := map[uint32]uint64{}
-	for g, version := range all {
+	for _, g := range list {
 		if g.Node == r.Node && g.Kind == r.Kind {
-			own[g.VMID] = version
+			own[g.VMID] = g.Version
 		}
 	}
 	maps.DeleteFunc(r.resting, func(vmid uint32, _ *Guest) bool {
 		version, here := own[vmid]
 		return !here || version != r.versions[vmid]
 	})
-	r.versions = own
-	return own, nil
+	r.list, r.versions = list, own
 }
 
 // Lines returns what a round publishes: what it has measured, and the samples whose turn it is.

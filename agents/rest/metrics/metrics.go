@@ -18,7 +18,6 @@ import (
 	"time"
 
 	"etcpve/agents/kit/method"
-	"etcpve/agents/kit/reading"
 	"etcpve/cfs/layout/pvefs"
 )
 
@@ -45,13 +44,11 @@ type Collector struct {
 	methods []method.Method
 	sources []Source
 	log     *slog.Logger
-
-	boot reading.Files[bootSetting]
 }
 
 // New returns the collector of a node, which calls these API methods and sources.
 func New(tree pvefs.Tree, node string, methods []method.Method, sources []Source, log *slog.Logger) *Collector {
-	return &Collector{tree: tree, node: node, methods: methods, sources: sources, log: log, boot: reading.Files[bootSetting]{Parse: parseBootSetting}}
+	return &Collector{tree: tree, node: node, methods: methods, sources: sources, log: log}
 }
 
 // A Fetcher returns the result of Collector.Node on another node.

@@ -149,15 +149,13 @@ type bootSetting struct {
 	hasProfile bool
 }
 
-func parseBootSetting(path string, content []byte) bootSetting {
-	g, _ := layout.GuestOf(path)
-	config, _ := guest.Parse(g.Kind, g.VMID, string(content)) // an invalid line does not hide the others
+func parseBootSetting(g layout.Guest, text string) bootSetting {
+	config, _ := guest.Parse(g.Kind, g.VMID, text) // an invalid line does not hide the others
 	return bootSetting{config.Main.Get("onboot"), config.Main.Has(guest.Use)}
 }
 
 // addOnboot adds a series for each guest whose file or profile sets onboot.
 func (c *Collector) addOnboot(s *Set) error {
-	defer c.boot.Sweep()
 	guests, failures := guestkit.All(c.tree)
 	for _, g := range guests {
 		value, err := c.readOnboot(g)
@@ -174,7 +172,7 @@ func (c *Collector) addOnboot(s *Set) error {
 }
 
 func (c *Collector) readOnboot(g layout.Guest) (string, error) {
-	own, err := c.boot.Read(c.tree, g.Path())
+	own, err := view.ParsedFile(view.Of(c.tree), g.Path(), func(text string) bootSetting { return parseBootSetting(g, text) })
 	if err != nil {
 		return "", err
 	}

@@ -2,7 +2,6 @@ package view
 
 import (
 	"cmp"
-	"io/fs"
 	"slices"
 
 	"etcpve/cfs/format"
@@ -63,7 +62,7 @@ func (v *View) Guests() (all []layout.Guest, err error) {
 		return nil, err
 	}
 	// The mount lists all guests at one moment, so none is missed while it moves.
-	listed, listErr := fs.ReadFile(v.files, vmlist.File)
+	listed, listErr := v.GuestList()
 	useList := listErr == nil && len(v.overlay) == 0
 	for _, node := range nodes {
 		for _, kind := range guestKinds {
@@ -84,10 +83,30 @@ func (v *View) Guests() (all []layout.Guest, err error) {
 		}
 	}
 	if useList {
-		return vmlist.Parse(listed)
+		return listed.Guests(), nil
 	}
 	slices.SortStableFunc(all, func(a, b layout.Guest) int { return cmp.Compare(a.VMID, b.VMID) })
 	return all, nil
+}
+
+type parsedList struct {
+	list vmlist.List
+	err  error
+}
+
+// GuestList returns .vmlist, which the caller must not change. Only the mount has this file, and it
+// does not show what With has replaced.
+func (v *View) GuestList() (vmlist.List, error) {
+	p, err := ParsedFile(&View{files: v.files, parsed: v.parsed}, vmlist.File, func(text string) (p parsedList) {
+		p.list, p.err = vmlist.Parse(text)
+		return p
+	})
+	return p.list, cmp.Or(err, p.err)
+}
+
+// GuestLabels returns .vmlabels, which the caller must not change. Only the mount has this file.
+func (v *View) GuestLabels() (map[uint32]vmlist.Labels, error) {
+	return ParsedFile(v, vmlist.LabelsFile, vmlist.ParseLabels)
 }
 
 type parsedGuest struct {
@@ -98,14 +117,13 @@ type parsedGuest struct {
 // Guest returns a guest's configuration with its profile applied, which the caller may change, and
 // the problems of its file. The error for a missing file is fs.ErrNotExist.
 func (v *View) Guest(g layout.Guest) (*guest.Config, []*guest.Problem, error) {
-	content, err := v.Read(g.Path())
-	if err != nil {
-		return nil, nil, err
-	}
-	p := cached(v, g.Path(), string(content), func(text string) (p parsedGuest) {
+	p, err := ParsedFile(v, g.Path(), func(text string) (p parsedGuest) {
 		p.config, p.problems = guest.Parse(g.Kind, g.VMID, text)
 		return p
 	})
+	if err != nil {
+		return nil, nil, err
+	}
 	c := p.config.Clone()
 	if c.Main.Has(guest.Use) {
 		err = v.ApplyProfile(g.Kind, c.Main)

@@ -64,10 +64,21 @@ func (v *View) Read(path string) ([]byte, error) {
 
 // Text returns the content of a file, and "" for a missing one.
 func (v *View) Text(path string) (string, error) {
-	content, err := v.Read(path)
+	content, err := v.readString(path)
 	if isMissing(err) {
 		return "", nil
 	}
+	return content, err
+}
+
+// readString is Read without a copy of what the tree has cached.
+func (v *View) readString(path string) (string, error) {
+	tree, isTree := v.files.(pvefs.Tree)
+	if _, replaced := v.overlay[path]; isTree && !replaced {
+		v.reads.addFile(path)
+		return tree.ReadString(path)
+	}
+	content, err := v.Read(path)
 	return string(content), err
 }
 

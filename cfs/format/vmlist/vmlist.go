@@ -4,7 +4,9 @@ package vmlist
 
 import (
 	"cmp"
-	"encoding/json"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -16,36 +18,65 @@ import (
 // File is where the list is, below the mount.
 const File = ".vmlist"
 
-// Parse reads the content of the file: the guests in the order of their VMIDs.
-func Parse(content []byte) (all []layout.Guest, err error) {
-	err = each(content, func(g layout.Guest, _ uint64) { all = append(all, g) })
-	slices.SortFunc(all, func(a, b layout.Guest) int { return cmp.Compare(a.VMID, b.VMID) })
-	return all, err
+// An Entry is a guest, with a number that changes with its configuration while pmxcfs runs.
+type Entry struct {
+	layout.Guest
+	Version uint64
 }
 
-// Versions returns the guests, each with a number that changes with its configuration.
-func Versions(content []byte) (map[layout.Guest]uint64, error) {
-	all := map[layout.Guest]uint64{}
-	return all, each(content, func(g layout.Guest, version uint64) { all[g] = version })
+// A List has the guests in the order of their VMIDs.
+type List []Entry
+
+// Guests returns a new slice of the guests.
+func (l List) Guests() (all []layout.Guest) {
+	all = slices.Grow(all, len(l))
+	for _, e := range l {
+		all = append(all, e.Guest)
+	}
+	return all
 }
 
-func each(content []byte, do func(g layout.Guest, version uint64)) error {
+// Parse reads the content of the file.
+func Parse(content string) (List, error) {
 	var file struct {
-		IDs map[string]struct {
-			Node    string      `json:"node"`
-			Type    layout.Kind `json:"type"`
-			Version uint64      `json:"version"`
-		} `json:"ids"`
+		IDs entries `json:"ids"`
 	}
-	if err := json.Unmarshal(content, &file); err != nil {
-		return fmt.Errorf("%s: %w", File, err)
+	if err := json.UnmarshalRead(strings.NewReader(content), &file, jsontext.AllowDuplicateNames(true)); err != nil {
+		return nil, fmt.Errorf("%s: %w", File, err)
 	}
-	for id, g := range file.IDs {
-		if vmid, ok := layout.ParseVMID(id); ok {
-			do(layout.Guest{VMID: vmid, Node: g.Node, Kind: g.Type}, g.Version)
+	slices.SortFunc(file.IDs, func(a, b Entry) int { return cmp.Compare(a.VMID, b.VMID) })
+	return List(file.IDs), nil
+}
+
+// entries are decoded without a map: several processes parse thousands of them after each change of a guest.
+type entries []Entry
+
+// UnmarshalJSONFrom reads an object that has the guests by their VMIDs.
+func (all *entries) UnmarshalJSONFrom(d *jsontext.Decoder) error {
+	if start, err := d.ReadToken(); err != nil || start.Kind() != '{' {
+		return cmp.Or(err, errors.New("expected an object"))
+	}
+	var guest struct {
+		Node    string      `json:"node"`
+		Type    layout.Kind `json:"type"`
+		Version uint64      `json:"version"`
+	}
+	for d.PeekKind() != '}' {
+		id, err := d.ReadToken()
+		if err != nil {
+			return err
+		}
+		vmid, isVMID := layout.ParseVMID(id.String())
+		guest.Node, guest.Type, guest.Version = "", "", 0
+		if err := json.UnmarshalDecode(d, &guest); err != nil {
+			return err
+		}
+		if isVMID {
+			*all = append(*all, Entry{layout.Guest{VMID: vmid, Node: guest.Node, Kind: guest.Type}, guest.Version})
 		}
 	}
-	return nil
+	_, err := d.ReadToken()
+	return err
 }
 
 // LabelsFile is where the labels of all guests are, below the mount.

@@ -15,12 +15,12 @@ func TestParse(t *testing.T) {
 			"\"200\": { \"node\": \"n1\", \"type\": \"qemu\", \"version\": 4 },\n\"x\": { \"node\": \"n1\", \"type\": \"qemu\", \"version\": 4 }}\n\n}\n": {
 			{VMID: 200, Node: "n1", Kind: layout.QEMU}, {VMID: 1000, Node: "n2", Kind: layout.LXC}},
 	} {
-		got, err := Parse([]byte(content))
-		if err != nil || !slices.Equal(got, want) {
+		got, err := Parse(content)
+		if err != nil || !slices.Equal(got.Guests(), want) {
 			t.Errorf("%s: %v, %v; want %v", content, got, err, want)
 		}
 	}
-	if _, err := Parse([]byte("{")); err == nil || !strings.HasPrefix(err.Error(), ".vmlist: ") {
+	if _, err := Parse("{"); err == nil || !strings.HasPrefix(err.Error(), ".vmlist: ") {
 		t.Errorf("half a file: %v", err)
 	}
 }

@@ -6,6 +6,8 @@
 // A save replaces a file in one step, Edit does not lose the changes of other writers, and Atomically
 // makes several changes one commit. A Record is a JSON file with a format number.
 //
+// Reads by root go through the one cache of the process, which is never stale; see package treecache.
+//
 // A Tree fails at once while pmxcfs restarts or has no quorum: agents try again in their next round,
 // and tools tell their user. Tasks get a tree that waits; see Waiting.
 package pvefs
@@ -16,6 +18,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"etcpve/cfs/layout/treecache"
 
 	"golang.org/x/sys/unix"
 )
@@ -70,7 +74,7 @@ func (t Tree) read[T any](op, name string, read func(path string) (T, error)) (v
 		return value, err
 	}
 	if !isRoot(name) {
-		if value, err = read(path); err == nil || t.waiter == nil {
+		if value, err = read(path); err == nil || t.waiter == nil || t.isKnownMissing(name, err) {
 			return value, err
 		}
 	}
@@ -100,19 +104,37 @@ func (t Tree) Open(name string) (fs.File, error) {
 }
 
 // ReadFile returns the content of a file.
-func (t Tree) ReadFile(name string) ([]byte, error) { return t.read("open", name, readUnpolled) }
+func (t Tree) ReadFile(name string) ([]byte, error) {
+	content, err := t.ReadString(name)
+	if err != nil {
+		return nil, err
+	}
+	return []byte(content), nil
+}
+
+// ReadString is ReadFile without a copy of what is cached.
+func (t Tree) ReadString(name string) (string, error) {
+	return t.readCached("open", name, (*treecache.Cache).ReadFile, func(path string) (string, error) {
+		content, err := readUnpolled(path)
+		return string(content), err
+	})
+}
 
 // Text returns the content of a file, and "" for a missing one.
 func (t Tree) Text(name string) (string, error) {
-	content, err := t.ReadFile(name)
-	return string(content), IgnoreMissing(err)
+	content, err := t.ReadString(name)
+	return content, IgnoreMissing(err)
 }
 
-// ReadDir returns the entries of a directory, sorted by name.
-func (t Tree) ReadDir(name string) ([]fs.DirEntry, error) { return t.read("open", name, os.ReadDir) }
+// ReadDir returns the entries of a directory, sorted by name. It may leave out temporary files.
+func (t Tree) ReadDir(name string) ([]fs.DirEntry, error) {
+	return t.readCached("open", name, (*treecache.Cache).ReadDir, os.ReadDir)
+}
 
-// Stat describes a file, and follows links.
-func (t Tree) Stat(name string) (fs.FileInfo, error) { return t.read("stat", name, os.Stat) }
+// Stat describes a file, and follows links. Its mode does not tell whether there is quorum; see IsWritable.
+func (t Tree) Stat(name string) (fs.FileInfo, error) {
+	return t.readCached("stat", name, (*treecache.Cache).Stat, os.Stat)
+}
 
 // dirMode is for directories. The mount ignores it: there, each mode follows from the name.
 const dirMode = 0o755

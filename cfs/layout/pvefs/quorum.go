@@ -51,7 +51,7 @@ func (t Tree) IsReadOnly() bool {
 
 // IsWritable reports whether a directory takes changes now: it exists, and the tree has quorum.
 func (t Tree) IsWritable(dir string) bool {
-	info, err := t.Immediate().Stat(dir)
+	info, err := t.Immediate().read("stat", dir, os.Stat)
 	return err == nil && info.Mode()&writeBits != 0
 }
 

@@ -23,6 +23,9 @@ func TestReadsGiveTheResultsOfPackageOS(t *testing.T) {
 	for _, name := range []string{"empty", "small", "below", "full", "above", "twice", "large", "missing", "small/below", ".", "a\x00b"} {
 		got, gotErr := At(dir).ReadFile(name)
 		want, wantErr := os.ReadFile(filepath.Join(dir, name))
+		if wantErr != nil {
+			want = nil // package os returns an empty slice for a directory
+		}
 		if !reflect.DeepEqual(got, want) || !reflect.DeepEqual(gotErr, wantErr) {
 			t.Errorf("%q: got %d bytes and error %v, want %d and %v", name, len(got), gotErr, len(want), wantErr)
 		}

@@ -33,7 +33,7 @@ func (t Tree) Create(name string, content []byte) error {
 // ErrChanged. No content stands for a file that is empty or missing. pmxcfs compares at the
 // moment of the commit, on whichever node the others write.
 func (t Tree) SaveOver(name string, read, content []byte) error {
-	return t.saveIf(name, content, ErrChanged, func(path string) error { return compareAndSave(path, read, content) })
+	return t.saveIf(name, content, ErrChanged, func(path string) error { return t.compareAndSave(name, path, read, content) })
 }
 
 // SaveOverBy is SaveOver for a caller that makes each attempt itself, such as in a transaction.
@@ -47,7 +47,7 @@ func (t Tree) saveIf(name string, content []byte, conflict error, attempt func(p
 	return t.change("open", name, func(path string) error {
 		err := attempt(path)
 		if wasUnanswered && errors.Is(err, conflict) { // the earlier attempt may be the cause
-			now, readErr := readUnpolled(path)
+			now, readErr := t.Immediate().ReadFile(name)
 			if readErr != nil {
 				return readErr
 			}
@@ -60,8 +60,8 @@ func (t Tree) saveIf(name string, content []byte, conflict error, attempt func(p
 	})
 }
 
-func compareAndSave(path string, read, content []byte) error {
-	now, err := readUnpolled(path)
+func (t Tree) compareAndSave(name, path string, read, content []byte) error {
+	now, err := t.Immediate().ReadFile(name)
 	if IgnoreMissing(err) != nil {
 		return err
 	}

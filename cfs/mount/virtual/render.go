@@ -3,6 +3,7 @@ package virtual
 import (
 	"bytes"
 	"fmt"
+	"strconv"
 
 	"etcpve/cfs/format/members"
 	"etcpve/cfs/layout"
@@ -80,14 +81,22 @@ func Members(node string, c Cluster) []byte {
 // renderGuests renders .vmlist.
 func renderGuests(version uint64, guests []tree.Guest) []byte {
 	var b bytes.Buffer
+	b.Grow(64 * (len(guests) + 1))
 	fmt.Fprintf(&b, "{\n\"version\": %d", version)
+	var placed layout.Guest
+	var place string // most guests are on the node of the one before
 	for i, g := range guests {
 		if i == 0 {
 			b.WriteString(",\n\"ids\": {")
 		} else {
 			b.WriteByte(',')
 		}
-		fmt.Fprintf(&b, "\n\"%d\": { \"node\": %q, \"type\": %q, \"version\": %d }", g.VMID, g.Node, string(g.Kind), g.Version)
+		if g.Node != placed.Node || g.Kind != placed.Kind {
+			placed, place = g.Guest, fmt.Sprintf(`": { "node": %q, "type": %q, "version": `, g.Node, string(g.Kind))
+		}
+		line := strconv.AppendUint(append(b.AvailableBuffer(), "\n\""...), uint64(g.VMID), 10)
+		line = strconv.AppendUint(append(line, place...), g.Version, 10)
+		b.Write(append(line, " }"...))
 	}
 	if len(guests) > 0 {
 		b.WriteByte('}')

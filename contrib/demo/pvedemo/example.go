@@ -33,7 +33,7 @@ func freeVMIDs(tree string) (uint32, error) {
 	if err != nil {
 		return 0, err
 	}
-	guests, err := vmlist.Parse(list)
+	guests, err := vmlist.Parse(string(list))
 	for _, g := range guests { // in the order of their VMIDs
 		if g.VMID >= first && g.VMID < first+vmidsPerExample {
 			first += vmidsPerExample

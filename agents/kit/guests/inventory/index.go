@@ -1,7 +1,6 @@
 package inventory
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -57,7 +56,7 @@ type Index struct {
 
 	tree    pvefs.Tree
 	started int64 // of the daemon, which numbers the versions in list
-	list    []byte
+	list    vmlist.List
 	read    time.Time
 }
 
@@ -117,23 +116,27 @@ var errMoved = errors.New("guest configurations kept moving while they were bein
 func readIndex(tree pvefs.Tree, last *Index) (*Index, error) {
 	x := &Index{tree: tree, started: daemonStart(tree), read: time.Now()}
 	var err error
-	if x.list, err = tree.ReadFile(vmlist.File); err != nil {
+	if x.list, err = view.Of(tree).GuestList(); err != nil {
 		return nil, err
 	}
 	if last == nil || last.tree.Dir() != tree.Dir() || last.started != x.started || x.started == 0 {
 		last = &Index{}
 	}
-	if bytes.Equal(x.list, last.list) {
+	if last.tree.Dir() != "" && slices.Equal(x.list, last.list) {
 		x.Guests, x.Deleted = last.Guests, last.Deleted
 		return x, nil
 	}
-	versions, err := vmlist.Versions(x.list)
-	if err != nil {
-		return nil, err
-	}
-	for _, g := range slices.SortedFunc(maps.Keys(versions), func(a, b layout.Guest) int { return cmp.Compare(a.VMID, b.VMID) }) {
-		known := last.Find(g.VMID)
-		if known == nil || known.Guest != g || known.version != versions[g] {
+	x.Guests = make([]*Guest, 0, len(x.list))
+	earlier := last.Guests
+	for _, g := range x.list {
+		for len(earlier) > 1 && earlier[0].VMID < g.VMID {
+			earlier = earlier[1:]
+		}
+		var known *Guest
+		if len(earlier) > 0 {
+			known = earlier[0]
+		}
+		if known == nil || known.Guest != g.Guest || known.version != g.Version {
 			text, err := tree.ReadFile(g.Path())
 			if errors.Is(err, fs.ErrNotExist) {
 				return nil, errMoved
@@ -142,11 +145,11 @@ func readIndex(tree pvefs.Tree, last *Index) (*Index, error) {
 			}
 			c, _ := guest.Parse(g.Kind, g.VMID, string(text))
 			known = Describe(g.Node, c)
-			known.version = versions[g]
+			known.version = g.Version
 		}
 		x.Guests = append(x.Guests, known)
 	}
-	if last.list != nil && slices.EqualFunc(x.Guests, last.Guests, func(a, b *Guest) bool { return a.VMID == b.VMID }) {
+	if last.tree.Dir() != "" && slices.EqualFunc(x.Guests, last.Guests, func(a, b *Guest) bool { return a.VMID == b.VMID }) {
 		x.Deleted = last.Deleted
 		return x, nil
 	}

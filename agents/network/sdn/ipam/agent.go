@@ -58,7 +58,7 @@ func NewAgent(o Options) *Agent {
 	a := &Agent{Options: o, events: make(chan string, 256), unneeded: map[zoneIP]time.Time{}, failures: map[string]map[string]error{}}
 	dir, file := path.Split(sdn.AddressesFile)
 	a.loop = reconcile.NewLoop(a, reconcile.Options{
-		Name: o.Name, Tree: o.Tree, Node: o.Node, Log: o.Log, Keys: a.keys, Events: a.events, CacheFiles: true, Companion: o.Companion,
+		Name: o.Name, Tree: o.Tree, Node: o.Node, Log: o.Log, Keys: a.keys, Events: a.events, Companion: o.Companion,
 		Watches: []reconcile.Watch{
 			{Dir: path.Clean(dir), Unlisted: true, Key: func(name string) (string, bool) { return statusKey, name == file }},
 			{Dir: layout.TrashDir, Unlisted: true, Key: func(string) (string, bool) { return statusKey, true }},

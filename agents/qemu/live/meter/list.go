@@ -4,11 +4,10 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
-	"strings"
 
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/qemu/machine/cmdline"
-	"etcpve/cfs/layout"
+	"etcpve/cfs/format/view"
 )
 
 // list returns the VMs of this round as they are configured. Where one runs, its
@@ -18,20 +17,8 @@ func (m *Meter) list() (vms []VM, err error) {
 	if all {
 		vmids, err = guestkit.Filed(m.Tree.Path(m.Dir), ".conf")
 	}
-	if m.configs.Parse == nil {
-		m.configs.Parse = func(path string, content []byte) cmdline.Config {
-			vmid, _ := layout.ParseVMID(strings.TrimSuffix(filepath.Base(path), ".conf"))
-			return m.Parse(vmid, string(content))
-		}
-	}
 	for _, vmid := range vmids {
-		path := filepath.Join(m.Dir, fmt.Sprint(vmid, ".conf"))
-		config, err := m.configs.Read(m.Tree, path)
-		if config["use"] != "" { // its profile may have changed
-			var content []byte
-			content, err = m.Tree.ReadFile(path)
-			config = m.Parse(vmid, string(content))
-		}
+		config, err := m.readConfig(vmid)
 		if err != nil {
 			continue // it may have gone meanwhile
 		}
@@ -41,8 +28,20 @@ func (m *Meter) list() (vms []VM, err error) {
 		}
 		vms = append(vms, vm)
 	}
-	m.configs.Sweep()
 	return vms, err
+}
+
+// A meteredConfig is a file as Meter.Parse reads it.
+type meteredConfig struct{ config cmdline.Config }
+
+func (m *Meter) readConfig(vmid uint32) (cmdline.Config, error) {
+	path := filepath.Join(m.Dir, fmt.Sprint(vmid, ".conf"))
+	parsed, err := view.ParsedFile(view.Of(m.Tree), path, func(text string) meteredConfig { return meteredConfig{m.Parse(vmid, text)} })
+	if parsed.config["use"] == "" {
+		return parsed.config, err
+	}
+	text, err := m.Tree.ReadString(path) // its profile may have changed
+	return m.Parse(vmid, text), err
 }
 
 // inForce is a configuration with what a running VM takes a restart for.

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"etcpve/agents/kit/host"
-	"etcpve/agents/kit/reading"
 	"etcpve/agents/kit/sample"
 	"etcpve/agents/qemu/machine/cmdline"
 	"etcpve/cfs/layout/pvefs"
@@ -63,9 +62,8 @@ type Meter struct {
 	Sys    string                      // default /sys
 	Memory func() (host.Memory, error) // of the node; default /proc's
 
-	configs reading.Files[cmdline.Config]
-	usage   map[uint32]spent // at the last look
-	told    map[string]bool  // what failed in the last round
+	usage map[uint32]spent // at the last look
+	told  map[string]bool  // what failed in the last round
 }
 
 // spent is what a process had used at some time.

@@ -10,8 +10,8 @@ import (
 	"etcpve/fixtures/mounted"
 )
 
-func TestACacheShowsEachChange(t *testing.T) {
-	n, cache := Node{Tree: pvefs.At(mounted.Node(t, "n1")), Name: "n1", Kind: layout.QEMU}, NewCache()
+func TestAGuestShowsEachChange(t *testing.T) {
+	n := Node{Tree: pvefs.At(mounted.Node(t, "n1")), Name: "n1", Kind: layout.QEMU}
 	const disk = "local:100/vm-100-disk-0.raw"
 	save := func(name, text string) func() error { return func() error { return n.Tree.Save(name, []byte(text)) } }
 	for _, step := range []struct {
@@ -27,7 +27,7 @@ func TestACacheShowsEachChange(t *testing.T) {
 		if err := step.change(); err != nil {
 			t.Fatal(err)
 		}
-		g, err := cache.LoadRunning(n, 100)
+		g, err := n.LoadRunning(100)
 		if err != nil {
 			t.Fatal(err)
 		}
