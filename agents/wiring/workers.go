@@ -8,10 +8,14 @@ import (
 	"slices"
 	"strings"
 
+	"etcpve/agents/guest/verbs"
 	ha "etcpve/agents/ha/node"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/storage"
+	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/view"
+	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/pvefs"
 )
 
@@ -34,6 +38,17 @@ func isLongTask(r task.Request) bool {
 	return slices.Contains(longTasks, r.Type)
 }
 
+// isLinkedClone reports whether a request is for a linked clone of a VM on this node. Starting a process
+// for it would take a sixth of its CPU time.
+func (p env) isLinkedClone(r task.Request) bool {
+	vmid, ok := layout.ParseVMID(r.ID)
+	if !ok || r.Type != "qmclone" || schema.IsTrue(r.Params["full"], false) || r.Params["target"]+r.Params["storage"]+r.Params["format"]+r.Params["snapname"] != "" {
+		return false
+	}
+	c, _, err := view.Of(p.Tree).Guest(layout.Guest{VMID: vmid, Node: p.Node, Kind: layout.QEMU})
+	return err == nil && c.Main.Bool(layout.QEMU, "template") && verbs.Linkable(p.catalog(), layout.QEMU, c.Main, "") == nil
+}
+
 // minTaskMemory is the least default limit of a task, in bytes.
 const minTaskMemory = 2 << 30
 
@@ -48,7 +63,7 @@ func (p env) taskWorkers() task.Workers {
 		memory, _ := host.Proc.Memory()
 		limit = max(memory.Total/4, minTaskMemory)
 	}
-	return task.Workers{Argv: p.command(taskCommand), Dir: filepath.Join(p.ownRun(), "workers"), IsLong: isLongTask, MemoryLimit: limit, Hung: storage.Hung,
+	return task.Workers{Argv: p.command(taskCommand), Dir: filepath.Join(p.ownRun(), "workers"), IsLong: isLongTask, IsQuick: p.isLinkedClone, MemoryLimit: limit, Hung: storage.Hung,
 		NodeGoesDown: func(ctx context.Context) bool { return ha.NodeGoesDown(ctx, p.haRun()) }}
 }
 

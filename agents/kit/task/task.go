@@ -359,7 +359,7 @@ func (a *Agent) Apply(ctx context.Context, key string, action Action) error {
 	case Forget:
 		return pvefs.IgnoreMissing(os.Remove(a.markPath(key)))
 	case Begin:
-		if a.Workers.IsLong != nil && a.Workers.IsLong(action.File.Request) {
+		if a.Workers.takes(action.File.Request) {
 			return a.delegate(ctx, action.File)
 		}
 		return a.begin(ctx, action.File)

@@ -25,6 +25,8 @@ type Workers struct {
 	Dir         string   // has a file for each worker, with its PID and start time
 	IsLong      func(Request) bool
 	MemoryLimit uint64 // bytes
+	// IsQuick reports whether a long task has little to do as the tree is now. It then runs in the agent. It may be nil.
+	IsQuick func(Request) bool
 
 	// Hung names a storage that the calling worker has used and that does not answer, without waiting. It may be nil.
 	Hung func() error
@@ -41,6 +43,12 @@ const hungStopTimeout = 5 * time.Second
 
 // workerFormat is the number of the format of a worker's file.
 const workerFormat = 1
+
+// takes reports whether a task that begins now gets a process of its own.
+func (w Workers) takes(r Request) bool {
+	isQuick := w.IsQuick != nil && w.IsQuick(r)
+	return w.IsLong != nil && w.IsLong(r) && !isQuick
+}
 
 // register writes the file of a worker, unless it is intact.
 func (w Workers) register(name string, self host.Process) error {
