@@ -109,6 +109,16 @@ func (p Plugin) discover(ctx context.Context, c *storage.Config) (portals []stri
 	return portals, err
 }
 
+// createRecords discovers the portals of the target, and keeps iscsid from logging in to them.
+// A node that boots must not wait for the target: this agent logs in.
+func (p Plugin) createRecords(ctx context.Context, c *storage.Config) (portals []string, err error) {
+	if portals, err = p.discover(ctx, c); err != nil {
+		return nil, err
+	}
+	_, err = p.iscsiadm(ctx, "--mode", "node", "--targetname", c.Value("target"), "--op", "update", "--name", "node.startup", "--value", "manual")
+	return portals, err
+}
+
 // Activate logs in to the target, or looks for new LUNs of it. One portal is enough.
 func (p Plugin) Activate(ctx context.Context, c *storage.Config) error {
 	sessions, err := p.sessions(ctx, c)
@@ -118,12 +128,8 @@ func (p Plugin) Activate(ctx context.Context, c *storage.Config) error {
 	if len(sessions) > 0 {
 		return p.rescan(ctx, c, sessions)
 	}
-	portals, err := p.discover(ctx, c)
+	portals, err := p.createRecords(ctx, c)
 	if err != nil {
-		return err
-	}
-	// A node that boots must not wait for the target: this agent logs in.
-	if _, err := p.iscsiadm(ctx, "--mode", "node", "--targetname", c.Value("target"), "--op", "update", "--name", "node.startup", "--value", "manual"); err != nil {
 		return err
 	}
 	if hasSession, err := p.login(ctx, c, portals); !hasSession {

@@ -59,7 +59,7 @@ func (p Plugin) login(ctx context.Context, c *storage.Config, portals []string) 
 	probes.Wait()
 	for i, portal := range portals {
 		if failures[i] == nil {
-			_, failures[i] = p.iscsiadm(ctx, "--mode", "node", "--targetname", c.Value("target"), "--portal", portal, "--login")
+			failures[i] = p.loginAt(ctx, c, portal)
 		}
 	}
 	return slices.Contains(failures, nil), errors.Join(failures...)

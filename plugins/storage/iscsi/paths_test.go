@@ -81,3 +81,24 @@ func TestAMissingPathIsReportedAndRestored(t *testing.T) {
 	wantMissing("", "LOGGED_IN", "LOGGED_IN")
 	wantMissing(first, "FAILED", "LOGGED_IN")
 }
+
+func TestCHAPThatIsSetAfterAFailedLoginIsUsed(t *testing.T) {
+	portal := newPortal(t)
+	record := "$ iscsiadm --mode node --targetname " + iqn + " --portal " + portal
+	discovery := records("--mode discovery --type sendtargets --op new --op delete --portal "+portal, portal) + manual
+	refused := noSessions + discovery + login(portal) + "= 24\n"
+	const withUser, remedy = "node.session.auth.username = n1\n", "after changing a secret there"
+	for name, c := range map[string]struct{ defaults, transcript, want string }{
+		"set later": {withUser, refused + record + "\n> node.session.auth.username = <empty>\n" + record + " --op delete\n" + discovery + login(portal), "<nil>"},
+		"not set":   {"#" + withUser, refused, remedy},
+		"the administrator's own user in the record": {withUser, refused + record + "\n> node.session.auth.username = own\n", remedy},
+	} {
+		root := t.TempDir()
+		if err := errors.Join(os.MkdirAll(root+"/etc/iscsi", 0o755), os.WriteFile(root+"/etc/iscsi/iscsid.conf", []byte(c.defaults), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		if err := iscsi.New(hosttest.New(t, c.transcript), root).Activate(t.Context(), config(portal)); !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("%s: got %v, want %q", name, err, c.want)
+		}
+	}
+}
