@@ -169,7 +169,7 @@ func (c Catalog) Alloc(ctx context.Context, id string, r Request) (made ID, err 
 		return err
 	})
 	if charge.settle(ctx, made, err); err == nil {
-		c.useNew(ctx, made)
+		c.DeactivateAtEnd(ctx, made.String())
 		c.locateStorage(s, p).watchSpace(ctx, made.Name, r.Bytes)
 		err = c.syncMade(made)
 	}

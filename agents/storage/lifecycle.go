@@ -321,7 +321,7 @@ func (c Catalog) Rename(ctx context.Context, text string, r Request) (made ID, e
 		return err
 	})
 	if err == nil {
-		c.useNew(ctx, made)
+		c.DeactivateAtEnd(ctx, made.String())
 		err = c.syncMade(made)
 	}
 	return made, err

@@ -67,7 +67,7 @@ func (c Catalog) Import(ctx context.Context, text string, s Stream, rename bool,
 	if err := p.Import(ctx, at.Config, at.Volume, s, from); err != nil {
 		return ID{}, fmt.Errorf("volume '%s': import: %w", at.ID, err)
 	}
-	c.useNew(ctx, at.ID)
+	c.DeactivateAtEnd(ctx, at.ID.String())
 	return at.ID, at.sync()
 }
 

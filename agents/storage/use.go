@@ -136,10 +136,11 @@ func (at Located) activateOnce(ctx context.Context) error {
 	return nil
 }
 
-// useNew notes the use of a volume that may have come about with a device.
-func (c Catalog) useNew(ctx context.Context, made ID) {
-	if at, err := c.Locate(made.String()); err == nil {
-		_ = c.use(ctx, at, "") // the volume is there, and its maker has to hear that
+// DeactivateAtEnd adds a volume to those that a piece of work gives up at its end. It is for a volume
+// that the work has not activated: a new one, or one that it takes from a running guest.
+func (c Catalog) DeactivateAtEnd(ctx context.Context, volume string) {
+	if at, err := c.Locate(volume); err == nil {
+		_ = c.use(ctx, at, "") // a device that stays is no reason to fail the work
 	}
 }
 

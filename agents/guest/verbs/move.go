@@ -186,6 +186,7 @@ func (j Work) moveTo(ctx context.Context, m *relocation) error {
 		return fmt.Errorf("%s is running: stop it before moving its disks", j.Name())
 	}
 	if open {
+		j.Catalog.DeactivateAtEnd(ctx, v.Volume)
 		if err := j.Mirror.Fill(ctx, v.Key, made); err != nil {
 			return err
 		}

@@ -167,6 +167,9 @@ func TestCopiesOfAVMWithSnapshotsOnLVM(t *testing.T) {
 	if open := n.group.Open(); open != "vm-100-cloudinit" {
 		t.Errorf("after the move, these logical volumes are open: %s", open)
 	}
+	if _, err := os.Lstat(n.group.Device("vm-100-disk-0.qcow2")); !os.IsNotExist(err) {
+		t.Errorf("after the move, the old volume is still active: %v", err)
+	}
 	n.do(DelSnapshot, 100, "snapname", "two")
 	n.do(Configure, 100, "delete", "unused0", "force", "1")
 
