@@ -18,7 +18,7 @@ import (
 var guestLists = []string{vmlist.File, virtual.LabelsName}
 
 // volatileViews are the other virtual files and directories that agents read often.
-var volatileViews = []string{".members", ".rrd", ".version", virtual.StatusName, layout.ClaimedDir}
+var volatileViews = []string{".members", ".rrd", ".version", virtual.StatusName, virtual.HistoryName, layout.ClaimedDir}
 
 // Limits of the contents in one answer about a directory, in bytes.
 const (
@@ -111,15 +111,11 @@ func (m *Mount) answerVirtual(elements []string) []byte {
 	}
 	view, path, _ := m.views.Find(strings.Join(elements, "/"))
 	content, err := view.Read(path, 0)
-	if errors.Is(err, virtual.ErrNotExist) {
-		if _, err = view.Stat(path); errors.Is(err, virtual.ErrNotExist) { // it is no directory either
-			e.Kind = treecache.Missing
-			return treecache.AppendEntry(nil, e, nil)
+	if err != nil || len(content) == 0 { // only Stat tells a directory or an empty file from a missing one
+		if _, err := view.Stat(path); !errors.Is(err, virtual.ErrNotExist) {
+			return nil
 		}
-		return nil
-	}
-	if err != nil {
-		return nil
+		e.Kind = treecache.Missing
 	}
 	return treecache.AppendEntry(nil, e, content)
 }

@@ -204,3 +204,26 @@ func TestAUserReadsNothingFromTheCacheOfRoot(t *testing.T) {
 		}
 	})
 }
+
+func TestTheHistoryReadsAsThroughTheKernel(t *testing.T) {
+	tree := pvefs.At(mounted.Node(t, "n1"))
+	must(t, errors.Join(tree.Save("nodes/n1/file", []byte("text")), tree.Save("nodes/n1/file", nil), tree.Remove("nodes/n1/file")))
+	names := []string{"nodes", "nodes/n1/file", "nodes/n1/file/log", "nodes/n1/file/logins", "local/file/log", "nodes/n1/none/log"}
+	for index := range 40 {
+		names = append(names, fmt.Sprint("nodes/n1/file/", index))
+	}
+	versions := 0
+	for _, name := range names {
+		got, gotErr := tree.ReadFile(".history/" + name)
+		want, wantErr := os.ReadFile(tree.Path(".history", name))
+		if string(got) != string(want) || fmt.Sprint(gotErr) != fmt.Sprint(wantErr) {
+			t.Errorf("%s: got %q, %v; want %q, %v", name, got, gotErr, want, wantErr)
+		}
+		if string(got) == "text" {
+			versions++
+		}
+	}
+	if versions != 1 {
+		t.Errorf("got %d versions with the first content, want 1", versions)
+	}
+}
