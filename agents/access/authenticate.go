@@ -75,6 +75,13 @@ func (a *Authenticator) VerifyTicket(text string) (Caller, error) {
 	if t.Data == "" || strings.HasPrefix(t.Data, halfway) {
 		return Caller{}, authticket.ErrInvalid
 	}
+	ended, err := a.endedTicketsOf(t.Data)
+	if err != nil {
+		return Caller{}, err
+	}
+	if ended.has(t.Made.Unix()) {
+		return Caller{}, authticket.ErrInvalid
+	}
 	return a.admitHolder(Caller{User: t.Data}, t)
 }
 
@@ -145,14 +152,11 @@ func (a *Authenticator) VerifyBoundTicket(text string, b Binding) error {
 	return err
 }
 
-// sign returns the text of a ticket that is made now, or at the later time that it has.
+// sign returns the text of a ticket.
 func (a *Authenticator) sign(t authticket.Ticket) (string, error) {
 	key, err := readPrivateKey(a.tree)
 	if err != nil {
 		return "", err
-	}
-	if now := a.now(); now.After(t.Made) {
-		t.Made = now
 	}
 	return t.Sign(key)
 }

@@ -154,7 +154,14 @@ func (a *Authenticator) signFor(name string, t authticket.Ticket) (string, error
 	if err != nil {
 		return "", err
 	}
-	t.Made = time.Unix(max(now.records.TicketsFrom(name).Unix(), revoked.Sessions[name].From), 0)
+	earliest := max(now.records.TicketsFrom(name).Unix(), revoked.Sessions[name].From)
+	made := max(earliest, a.now().Unix())
+	if t.Prefix == authticket.LoginPrefix {
+		if made, err = a.dateAroundLogouts(name, earliest, made); err != nil {
+			return "", err
+		}
+	}
+	t.Made = time.Unix(made, 0)
 	return a.sign(t)
 }
 

@@ -147,7 +147,7 @@ func (a *Agent) verifyToken(r *http.Request, header string) (access.Caller, erro
 // values are the parameters of a request. One that is given in the path and again
 // elsewhere has to be the same.
 func values(m *method.Method, r *http.Request) (schema.Values, map[string][]string, error) {
-	given, lists, err := parameters(r)
+	given, lists, err := parameters(r, takesBody(m))
 	if err != nil {
 		return nil, nil, err
 	}

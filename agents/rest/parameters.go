@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"strings"
 
+	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/schema"
 )
 
@@ -23,11 +24,20 @@ func (g given) take(name string, list []string) {
 	g.Values[name], g.lists[name] = strings.Join(list, ","), list
 }
 
-// parameters are those of the query and of the body, which is a form or JSON. What is
+// takesBody reports whether the body of a request has parameters. That of a DELETE has them only for a
+// method with a password, which proxies would log with the URL.
+func takesBody(m *method.Method) bool {
+	if m.Verb() == http.MethodDelete {
+		return m.Keys["password"] != nil
+	}
+	return m.Verb() != http.MethodGet
+}
+
+// parameters are those of the query and, with withBody, of the body, which is a form or JSON. What is
 // given several times is a list, whose parts are returned too.
-func parameters(r *http.Request) (schema.Values, map[string][]string, error) {
+func parameters(r *http.Request, withBody bool) (schema.Values, map[string][]string, error) {
 	values := given{schema.Values{}, map[string][]string{}}
-	if r.Method == http.MethodPost || r.Method == http.MethodPut {
+	if withBody {
 		body, err := io.ReadAll(r.Body)
 		if err != nil {
 			return nil, nil, fmt.Errorf("body: %w", err)

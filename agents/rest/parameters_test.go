@@ -19,7 +19,7 @@ func TestParametersComeInThreeWays(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.Header.Set("Content-Type", c.kind)
-		values, lists, err := parameters(r)
+		values, lists, err := parameters(r, true)
 		if len(lists["c"]) > 1 && strings.Join(lists["c"], ",") != values["c"] {
 			t.Errorf("%+v: %q", c, lists)
 		}

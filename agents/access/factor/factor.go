@@ -92,7 +92,7 @@ func (k Keeper) Challenge(ctx context.Context, name string, realm access.RealmCo
 		case "totp", "yubico":
 			offer[one.Type] = true
 		case user.Recovery:
-			offer[one.Type] = unused(one)
+			offer[one.Type] = UnusedKeys(one)
 		case "webauthn":
 			offer[one.Type] = nil
 		}

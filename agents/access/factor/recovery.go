@@ -45,8 +45,8 @@ func newRecovery(now int64) (r recovery, keys []string) {
 	return r, keys
 }
 
-// unused are the numbers of the keys that count still.
-func unused(one user.Factor) []int {
+// UnusedKeys returns the numbers of the recovery keys that are still valid.
+func UnusedKeys(one user.Factor) []int {
 	var r recovery
 	left := []int{}
 	if json.Unmarshal(one.Entry, &r) == nil {

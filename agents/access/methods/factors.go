@@ -55,6 +55,9 @@ func describeFactor(one user.Factor) method.Record {
 	if one.Disabled {
 		r["enable"] = 0
 	}
+	if one.Type == user.Recovery {
+		r["remaining"] = len(factor.UnusedKeys(one))
+	}
 	return r
 }
 

@@ -40,6 +40,9 @@ func (d domain) ticket(ctx context.Context, c *method.Call) (any, error) {
 		}
 		return r, method.Forbid(rules.Check(who, path, schema.SplitList(c.Values["privs"])...))
 	}
+	if isRenewal := who == c.Caller && c.Session == access.SessionOf(c.Values["password"]); isRenewal {
+		return r, d.issueTicket(r, who)
+	}
 	if challenge == "" {
 		return r, d.letIn(c, r, who, "auth")
 	}
@@ -51,12 +54,9 @@ func (d domain) ticket(ctx context.Context, c *method.Call) (any, error) {
 	return r, err
 }
 
-// letIn adds to an answer what a user needs who has proved to be one, and logs the login.
-func (d domain) letIn(c *method.Call, r method.Record, who access.Caller, how string) (err error) {
-	if r["ticket"], err = d.Who.Ticket(who.User); err != nil {
-		return err
-	}
-	if r["CSRFPreventionToken"], err = d.Who.CSRFToken(who.User); err != nil {
+// letIn is issueTicket for a login, which is logged.
+func (d domain) letIn(c *method.Call, r method.Record, who access.Caller, how string) error {
+	if err := d.issueTicket(r, who); err != nil {
 		return err
 	}
 	message := fmt.Sprintf("successful %s for user '%s'", how, who.User)
@@ -64,6 +64,17 @@ func (d domain) letIn(c *method.Call, r method.Record, who access.Caller, how st
 		message += " from " + c.From
 	}
 	audit.Log(d.Tree, clusterlog.Login, clusterlog.Info, who.User, message)
+	return nil
+}
+
+// issueTicket adds a ticket, its CSRF token and the user's capabilities to an answer.
+func (d domain) issueTicket(r method.Record, who access.Caller) (err error) {
+	if r["ticket"], err = d.Who.Ticket(who.User); err != nil {
+		return err
+	}
+	if r["CSRFPreventionToken"], err = d.Who.CSRFToken(who.User); err != nil {
+		return err
+	}
 	return d.describe(r, who)
 }
 

@@ -151,7 +151,8 @@ func (d domain) checkPassword(ctx context.Context, c *method.Call, name, passwor
 	return who, realm, err
 }
 
-// confirm has whoever is not root say their own password again.
+// confirm has whoever is not root say their own password again. The refusal of a wrong one names
+// the parameter, which tells it from that of an invalid ticket.
 func (d domain) confirm(ctx context.Context, c *method.Call, key string) error {
 	if c.Root() {
 		return nil
@@ -160,8 +161,13 @@ func (d domain) confirm(ctx context.Context, c *method.Call, key string) error {
 	if !given {
 		return method.BadParameter(map[string]string{key: "password is required to modify user"})
 	}
-	if _, _, err := d.checkPassword(ctx, c, c.Caller.User, own); err != nil {
-		return d.refuse(ctx, c, c.Caller.User, fmt.Errorf("your own password is needed for this change, and was not accepted: %w", err))
+	_, _, err := d.checkPassword(ctx, c, c.Caller.User, own)
+	if err == nil {
+		return nil
 	}
-	return nil
+	err = d.refuse(ctx, c, c.Caller.User, fmt.Errorf("your own password is needed for this change, and was not accepted: %w", err))
+	if errors.Is(err, method.Unknown) {
+		return &method.Refusal{Status: http.StatusUnauthorized, Text: err.Error(), Errors: map[string]string{key: "wrong password"}}
+	}
+	return err
 }

@@ -21,7 +21,7 @@ func mayBeListed(e journal.Edit) bool { return isListed(e) || e.Path == OrdersFi
 // tasks, locks, the holders of guests and the trash.
 func IsState(name string) bool {
 	for _, dir := range []string{layout.LockDir, layout.ClusterID, layout.UsedVMIDs, "priv/requests-run", "priv/requests-guests", "priv/keys-of-cluster",
-		"priv/backup-baselines", "priv/datastores", "priv/failed-backups", "priv/inventory", "priv/jobs", "priv/last-use", "priv/login-unlocks", "priv/quota", "priv/realm-findings", "priv/realm-identities", "priv/replication", "priv/gitops/state", "priv/gitops/paths", "priv/gitops/identities"} {
+		"priv/backup-baselines", "priv/datastores", "priv/failed-backups", "priv/inventory", "priv/jobs", "priv/last-use", "priv/login-unlocks", "priv/logouts", "priv/quota", "priv/realm-findings", "priv/realm-identities", "priv/replication", "priv/gitops/state", "priv/gitops/paths", "priv/gitops/identities"} {
 		if name == dir || strings.HasPrefix(name, dir+"/") {
 			return true
 		}
