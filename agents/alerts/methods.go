@@ -10,6 +10,7 @@ import (
 
 	"etcpve/agents/alerts/problem"
 	"etcpve/agents/kit/collection"
+	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/schema"
@@ -38,6 +39,12 @@ func Table(tree pvefs.Tree) []method.Method {
 func sectionMethods(tree pvefs.Tree, kind, noun, columns string, read []method.Need, builtin []section.Parsed) []method.Method {
 	k := collection.Collection{Tree: tree, File: definitions.AlertsFile, Of: definitions.Alerts, Kind: kind, ID: "id", Noun: noun, Absent: http.StatusNotFound, Builtin: builtin}
 	at, modify := " /etcpve/alerts/"+kind+"s", method.On("/", "Sys.Modify")
+	add := func(ctx context.Context, c *method.Call) error {
+		if until, err := schema.ParseLocalTime(c.Values["until"], host.Location()); err == nil && until.Before(time.Now()) {
+			return method.BadParameter(map[string]string{"until": "this time has passed; a date without a time means the beginning of that day"})
+		}
+		return k.Add(ctx, c)
+	}
 	markBuiltin := func(r method.Record) {
 		saved := k
 		saved.Builtin = nil
@@ -47,7 +54,7 @@ func sectionMethods(tree pvefs.Tree, kind, noun, columns string, read []method.N
 	}
 	return []method.Method{
 		{At: "GET" + at, Text: "List the " + noun + "s.", Do: method.Completed(k.List(nil), markBuiltin), Needs: read, Below: "id", Columns: columns},
-		{At: "POST" + at, Text: "Add one " + noun + ".", Do: method.Silent(k.Add), Needs: modify, Keys: k.Named(k.Keys(false))},
+		{At: "POST" + at, Text: "Add one " + noun + ".", Do: method.Silent(add), Needs: modify, Keys: k.Named(k.WithRequired(k.Keys(false)))},
 		{At: "GET" + at + "/{id}", Text: "Show one " + noun + ".", Do: k.Show, Needs: read},
 		{At: "PUT" + at + "/{id}", Text: "Change one " + noun + ".", Do: method.Silent(k.Set), Needs: modify, Keys: k.Keys(true)},
 		{At: "DELETE" + at + "/{id}", Text: "Remove one " + noun + ".", Do: method.Silent(k.Remove), Needs: modify},

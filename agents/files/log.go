@@ -173,6 +173,9 @@ func (r logReader) describeAction(a *actions.Action, withDiff bool) (method.Reco
 	record := method.Record{"id": int64(a.ID), "time": a.Time, "user": a.User, "node": a.Node, "commits": a.Commits, "files": files}
 	record.Put("login", a.Login)
 	record.Put("no-undo", a.InsteadOfUndo())
+	if withDiff && !r.mayUndo(a) {
+		record["may-undo"] = 0
+	}
 	if record.Put("task", a.Task); all { // a message may be about any of the files
 		record.Put("message", a.Message)
 	}

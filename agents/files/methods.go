@@ -75,6 +75,7 @@ func Table(o Options) []method.Method {
 		{At: "GET" + at + "/leases", Text: "List the addresses that guests have taken from the DHCP servers of the SDN.", Do: d.leases, Needs: method.On("/sdn", "SDN.Audit"), Columns: "vnet ip mac node"},
 		{At: "GET" + at + "/rejected", Text: "List the saves that a node recently rejected, with the reasons.", Do: d.rejected, Columns: "time user file line key reason",
 			Keys: schema.Keys{"node": schema.Named("pve-node").Help("The node to query; by default, the node that receives the request.")}},
+		d.dependantsMethod(),
 		{At: "GET" + at + "/quorum", Text: "Show whether this node has quorum, which is required to save files. Every user may call this method.", Do: d.quorum},
 		{At: "POST" + at + "/plan", Text: "Preview a change (dry run): show what the agents on all nodes would do if the file were saved with the given content.", Do: d.plan, Columns: "node agent key steps unknown",
 			Keys: file(text.With(schema.Keys{"node": schema.Named("pve-node").Help("Query only the agents on this node.")}))},

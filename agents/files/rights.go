@@ -162,6 +162,9 @@ func (d domain) mayRead(c *method.Call, name, text string) error {
 		if o.read == nil {
 			err = d.use(c, name, "GET "+at, values)
 		}
+		if err != nil && id != "" && strings.Contains(err.Error(), "/"+id+",") { // the refusal names what the caller may not see
+			return &method.Refusal{Status: http.StatusForbidden, Text: fmt.Sprintf("Permission check failed (%s has entries that you may not see)", name)}
+		}
 		if err != nil {
 			return err
 		}

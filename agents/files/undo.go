@@ -14,7 +14,9 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/agents/treesync"
 	"etcpve/cfs/format/guest"
+	"etcpve/cfs/format/kept"
 	"etcpve/cfs/format/rules/trash"
+	"etcpve/cfs/format/user"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/pvefs"
@@ -43,13 +45,66 @@ func (d domain) revert(ctx context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, refused(fmt.Errorf("cannot undo change %d: %w", a.ID, err))
 	}
+	lost, err := d.lostSecrets(changes)
+	if err != nil {
+		return nil, err
+	}
 	outcome, err := d.commit(ctx, c, changes, cmp.Or(c.Values["message"], fmt.Sprint("Undo change ", a.ID)), records...)
-	if answer, _ := outcome.(method.Record); answer["committed"] == 1 {
+	answer, _ := outcome.(method.Record)
+	if answer != nil && lost != nil {
+		answer["warnings"] = lost
+	}
+	if answer["committed"] == 1 {
 		if err := d.takeVolumesOutOfTrash(ctx, changes); err != nil {
 			c.Warnf("warning: the trash still lists a disk that is back: %v", err)
 		}
 	}
 	return outcome, err
+}
+
+// mayUndo reports whether the caller has the rights to take an action back. The undo itself is judged by the present files.
+func (r logReader) mayUndo(a *actions.Action) bool {
+	if r.call.Root() || r.call.Shell() {
+		return true
+	}
+	return !slices.ContainsFunc(a.UndoneFiles(), func(f actions.File) bool {
+		before, after, isVisible, _ := r.visible(f) // what cannot be read cannot be undone
+		if !isVisible {
+			return true
+		}
+		refusal, isRefused := errors.AsType[*method.Refusal](r.mayCommit(r.call, treesync.Change{Path: f.Path, Old: after, New: before}))
+		return isRefused && refusal.Status == http.StatusForbidden
+	})
+}
+
+// lostSecrets returns a warning for each API token that some changes bring back without its secret.
+func (d domain) lostSecrets(changes []treesync.Change) (warnings []string, err error) {
+	i := slices.IndexFunc(changes, func(c treesync.Change) bool { return c.Path == user.File })
+	if i < 0 {
+		return nil, nil
+	}
+	content, e1 := view.Of(d.Tree).Text(kept.AccessFile)
+	records, e2 := kept.ParseRecords([]byte(content))
+	content, e3 := view.Of(d.Tree).Text(kept.RevokedFile)
+	revocations, e4 := kept.ParseRevocations(content)
+	if err := cmp.Or(e1, e2, e3, e4); err != nil {
+		return nil, err
+	}
+	isKept := map[string]bool{}
+	for _, r := range records.List {
+		for _, s := range r.Secrets {
+			if s.File == user.TokenFile && !revocations.IsRevoked(s) {
+				isKept[s.Owner] = true
+			}
+		}
+	}
+	now, undone := kept.Defined(user.File, string(changes[i].Old)), kept.Defined(user.File, string(changes[i].New))
+	for _, o := range slices.Sorted(maps.Keys(undone)) {
+		if _, exists := now[o]; o.Type() == kept.Token && !exists && !isKept[o.Name()] {
+			warnings = append(warnings, fmt.Sprintf("the token %s comes back without its secret, which was revoked; generate a new one", o.Name()))
+		}
+	}
+	return warnings, nil
 }
 
 // takeVolumesOutOfTrash removes the entries of the deleted disks that an undo has given back to their guests.

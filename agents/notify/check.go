@@ -3,6 +3,7 @@ package notify
 import (
 	"encoding/base64"
 	"errors"
+	"strings"
 
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/matcher"
@@ -31,6 +32,11 @@ func checkValue(key, value string) error {
 	case "header", "secret":
 		if name, _, err := pair(value); err != nil || name == "" {
 			return errors.New("expected name=NAME,value=BASE64")
+		}
+	case "url":
+		hasScheme := strings.HasPrefix(strings.ToLower(value), "http://") || strings.HasPrefix(strings.ToLower(value), "https://")
+		if !hasScheme && !strings.HasPrefix(value, "{{") {
+			return errors.New("the URL must begin with http:// or https://")
 		}
 	case "body":
 		if _, err := base64.StdEncoding.DecodeString(value); err != nil {

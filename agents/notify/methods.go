@@ -72,11 +72,8 @@ func (s Service) kind(kind string) []method.Method {
 	hidden := definitions.NotificationSecrets.Types[kind]
 	keys := func(update bool) schema.Keys {
 		keys := k.Keys(update).Without("origin")
-		for key, option := range definitions.Notifications.Types[kind].Options {
-			if rule := keys[key]; rule != nil && !update && !bool(option.Optional) {
-				needed := *rule
-				keys[key] = needed.Must()
-			}
+		if !update {
+			keys = k.WithRequired(keys)
 		}
 		if hidden != nil {
 			for key, option := range hidden.Options {

@@ -86,7 +86,7 @@ func (t jobType) methods(tree pvefs.Tree) []method.Method {
 	}
 	at, audit := " /etcpve/jobs/"+t.name, method.On("/", "Sys.Audit")
 	changes := []method.Method{
-		{At: "POST" + at, Text: "Create a " + t.noun + ".", Do: method.Silent(k.Add), Keys: k.Named(keys(false))},
+		{At: "POST" + at, Text: "Create a " + t.noun + ".", Do: method.Silent(k.Add), Keys: k.Named(k.WithRequired(keys(false)))},
 		{At: "PUT" + at + "/{id}", Text: "Change a " + t.noun + ".", Do: method.Silent(k.Set), Keys: keys(true)},
 		{At: "DELETE" + at + "/{id}", Text: "Delete a " + t.noun + ".", Do: method.Silent(k.Remove)},
 	}

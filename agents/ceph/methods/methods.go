@@ -55,12 +55,12 @@ func Table(o Options) []method.Method {
 		"osdid": schema.Integer().Must().Help("The number of the OSD."),
 		"flag":  schema.Choice(cephcluster.Flags...).Must().Help("The name of the flag."),
 	}
-	return method.Table(names, slices.Concat(d.clusterRows(), d.configRows(), d.flagRows(), d.muteRows(), d.daemonRows(), d.serviceRows(), d.osdRows(), d.poolRows(), d.fsRows(), d.nodeRows())...)
+	return method.Table(names, slices.Concat(d.clusterRows(), d.configRows(), d.flagRows(), d.muteRows(), d.daemonRows(), d.serviceRows(), d.osdRows(), d.poolRows(), d.fsRows(), d.nodeRows(), d.installRows())...)
 }
 
-// Tasks returns the handlers of the tasks that follow an edit.
+// Tasks returns the handlers of the installation, and of the tasks that follow an edit.
 func Tasks(o Options) map[string]task.Handler {
-	all := map[string]task.Handler{}
+	all := map[string]task.Handler{installTask: domain{o}.install}
 	for name := range tasks.CephEdits() {
 		all[name] = domain{o}.follow
 	}

@@ -22,6 +22,7 @@ import (
 	"etcpve/cfs/format/corosync"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/tasks"
+	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/statefile"
 )
 
@@ -51,11 +52,25 @@ func (d domain) membership() []method.Method {
 			"force":       force,
 		})},
 		{At: "POST /etcpve/invitation", Text: "Create join information for a new node, valid for ten minutes, in the form that 'pvecm joininfo' prints.", For: method.Root, Do: d.invite},
+		{At: "POST /etcpve/quorum", Text: "Let this node continue without the nodes that are missing from its quorum, as 'pvecm expected 1' does. They must be switched off.",
+			For: method.Root, Do: method.Silent(d.continueWithoutQuorum)},
 		{At: "DELETE" + at + "/nodes/{node}", Text: "Remove another node from the cluster.", For: method.Root, Do: func(ctx context.Context, c *method.Call) (any, error) {
 			_, err := d.Run.Run(ctx, host.Command{Argv: []string{"pvecm", "delnode", c.Values["node"]}})
 			return nil, err
 		}},
 	}
+}
+
+// continueWithoutQuorum refuses a quorum that has returned since the user was asked: pvecm would lower the votes of a healthy cluster.
+func (d domain) continueWithoutQuorum(ctx context.Context, _ *method.Call) error {
+	m, err := view.Of(d.Tree).Members()
+	if err != nil {
+		return err
+	}
+	if !m.Cluster || m.Quorate {
+		return &method.Refusal{Status: http.StatusConflict, Text: "this node has a quorum"}
+	}
+	return d.runPvecm(ctx, "", "expected", "1", "--force")
 }
 
 // hand has this node do a task.

@@ -31,6 +31,7 @@ func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
 		"POST /cluster/config/join: fingerprint":     "the same pattern, by its name",
 		"POST /etcpve/invitation":                    "what pvecm joininfo prints, for who joins by the API",
 
+		"POST /etcpve/quorum":    "Proxmox VE has only pvecm for it",
 		"POST /etcpve/witness":   "Proxmox VE has only pvecm for it",
 		"DELETE /etcpve/witness": "Proxmox VE has only pvecm for it",
 

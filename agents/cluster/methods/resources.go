@@ -9,10 +9,13 @@ import (
 
 	"etcpve/agents/access"
 	"etcpve/agents/cluster/inventory"
+	"etcpve/agents/guest/placement"
 	"etcpve/agents/ha"
 	"etcpve/agents/ha/files"
 	"etcpve/agents/kit/method"
+	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/sample"
+	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/format/vmlist"
@@ -44,11 +47,12 @@ func (d domain) resources(ctx context.Context, c *method.Call) (any, error) {
 		for _, node := range have.Nodes {
 			r := have.Node(node, c.Can("/nodes/"+node, "Sys.Audit"))
 			r.Put("hastate", s.care["node:"+node])
+			r.Put("drain", s.drains[node])
 			all = append(all, r)
 		}
 	}
 	if only == "" || only == "storage" {
-		all = append(all, storages(have, c)...)
+		all = append(all, d.storages(have, c)...)
 	}
 	if only == "" && c.Can("/sdn/zones/localnetwork", "SDN.Audit") {
 		for _, node := range have.Nodes {
@@ -144,15 +148,29 @@ func (d domain) labels() func(layout.Guest) vmlist.Labels {
 	}
 }
 
-func storages(have inventory.Inventory, c *method.Call) (all []method.Record) {
+// storages marks those as inactive that have no fresh sample, and that their node cannot activate. Their status
+// stays "unknown", as clients expect.
+func (d domain) storages(have inventory.Inventory, c *method.Call) (all []method.Record) {
+	reported := map[string][]string{}
+	isInactive := func(node, id string) bool {
+		if _, isRead := reported[node]; !isRead {
+			reported[node] = placement.InactiveStorages(reconcile.Read(d.Tree, "nodes/"+node+"/"+storage.File))
+		}
+		return slices.Contains(reported[node], id)
+	}
 	for _, s := range have.Storages {
 		if !s.Enabled() || !c.Can("/storage/"+s.ID, "Datastore.Audit") {
 			continue
 		}
 		for _, node := range have.Nodes {
-			if s.OnNode(node) {
-				all = append(all, have.Storage(s, node))
+			if !s.OnNode(node) {
+				continue
 			}
+			r := have.Storage(s, node)
+			if r["status"] != "available" && have.Online(node) && isInactive(node, s.ID) {
+				r["inactive"] = 1
+			}
+			all = append(all, r)
 		}
 	}
 	return all

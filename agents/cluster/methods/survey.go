@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"etcpve/agents/cluster/inventory"
+	"etcpve/agents/guest/placement"
 	guestview "etcpve/agents/guest/view"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/sample"
@@ -27,6 +28,7 @@ type survey struct {
 	number uint64
 	have   inventory.Inventory
 	care   map[string]string
+	drains map[string]string // by node
 	guests []*row
 }
 
@@ -72,6 +74,9 @@ func (d domain) takeSurvey() (s *survey, err error) {
 		return nil, err
 	}
 	if s.care, err = d.care(); err != nil {
+		return nil, err
+	}
+	if s.drains, err = placement.Drains(d.Tree, s.have.Nodes); err != nil {
 		return nil, err
 	}
 	rules, err := d.Who.Rules()

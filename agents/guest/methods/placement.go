@@ -1,6 +1,7 @@
 package methods
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -30,6 +31,11 @@ func placements(ctx context.Context, a *Asked) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	haRules, e1 := placement.ReadHARules(view.Of(a.Domain.Tree), layout.Guest{VMID: a.Guest.VMID, Node: a.Node, Kind: a.Domain.Kind}, nodes)
+	drains, e2 := placement.Drains(a.Domain.Tree, nodes)
+	if err := cmp.Or(e1, e2); err != nil {
+		return nil, err
+	}
 	way := placement.Migration
 	if a.Bool("recovery") {
 		way = placement.Recovery
@@ -45,6 +51,12 @@ func placements(ctx context.Context, a *Asked) (any, error) {
 			v.Obstacles = append(v.Obstacles, a.liveObstacles(name)...)
 		} else if way == placement.Migration {
 			v = forStoppedGuest(v, rest, name, node)
+		}
+		if way == placement.Migration {
+			haRules.Judge(&v, name)
+		}
+		if way == placement.Migration && drains[name] != "" {
+			v.Warnings = append(v.Warnings, "is drained for maintenance, and sends the guests that run on it to other nodes")
 		}
 		rows = append(rows, method.Record{"node": name, "missing-storages": append([]string{}, missing...),
 			"obstacles": append([]string{}, v.Obstacles...), "warnings": append([]string{}, v.Warnings...)})

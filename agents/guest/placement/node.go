@@ -15,6 +15,7 @@ import (
 	"etcpve/agents/kit/reconcile"
 	"etcpve/agents/kit/sample"
 	"etcpve/agents/storage"
+	"etcpve/cfs/format/maintenance"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/pvefs"
 )
@@ -142,6 +143,21 @@ func HasBridge(tree pvefs.Tree, name string) (bool, error) {
 	nodes, err := view.Of(tree).List("nodes")
 	hasIt := func(node string) bool { return slices.Contains(ReadNode(tree, node, sample.Node{}).Bridges, name) }
 	return slices.ContainsFunc(nodes, hasIt), err
+}
+
+// Drains returns "draining" or "drained" for each of some nodes whose agent reports that it sends its guests away.
+func Drains(tree pvefs.Tree, nodes []string) (map[string]string, error) {
+	requests, err := view.Of(tree).Text(maintenance.File)
+	if requests == "" {
+		return nil, err
+	}
+	drains := map[string]string{}
+	for _, node := range nodes {
+		if state := reconcile.Read(tree, "nodes/"+node+"/"+maintenance.File).Value("drain"); state == "draining" || state == "drained" {
+			drains[node] = state
+		}
+	}
+	return drains, nil
 }
 
 // InactiveStorages returns the storages that a node's status of storage.cfg calls inactive.

@@ -1,9 +1,7 @@
 package methods
 
 import (
-	"cmp"
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 
@@ -58,17 +56,12 @@ func (d domain) warnOfRecovery(c *method.Call, sid string) {
 func (d domain) warnOfReturn(c *method.Call, sid, target string, constraints rules.Constraints, status ha.ManagerStatus) {
 	configured, _ := d.Configured() // with mistakes come the resources
 	place, _ := constraints.Affinity(sid)
-	own, isNamed := place.Nodes[target]
-	isForbidden := place.Strict && !isNamed
-	if r := configured[sid]; r.Request != ha.WantStarted || !r.Failback && !isForbidden {
+	if configured[sid].Request != ha.WantStarted {
 		return
 	}
-	byPriority := func(a, b string) int { return cmp.Or(cmp.Compare(place.Nodes[b], place.Nodes[a]), cmp.Compare(a, b)) }
-	for _, node := range slices.SortedFunc(maps.Keys(place.Nodes), byPriority) {
-		if isPreferred := !isNamed || place.Nodes[node] > own; isPreferred && status.Nodes[node] == ha.Online {
-			c.Warnf("warning: HA will move service '%s' off node %s again, because a node affinity rule prefers node %s", sid, target, node)
-			return
-		}
+	isOnline := func(node string) bool { return status.Nodes[node] == ha.Online }
+	if node := placement.FailbackTarget(place, target, configured[sid].Failback, isOnline); node != "" {
+		c.Warnf("warning: HA will move service '%s' off node %s again, because a node affinity rule prefers node %s", sid, target, node)
 	}
 }
 

@@ -59,6 +59,17 @@ func (k Collection) Keys(update bool) schema.Keys {
 	return keys
 }
 
+// WithRequired marks those keys as required that a new section of the collection's Kind must have.
+func (k Collection) WithRequired(keys schema.Keys) schema.Keys {
+	for key, option := range k.Of.Types[k.Kind].Options {
+		if rule := keys[key]; rule != nil && !bool(option.Optional) {
+			needed := *rule
+			keys[key] = needed.Must()
+		}
+	}
+	return keys
+}
+
 // Named adds the parameter that names a thing where no path does.
 func (k Collection) Named(keys schema.Keys) schema.Keys {
 	return keys.With(schema.Keys{k.ID: schema.Named("pve-configid").Must().Help("The ID of this configuration entry.")})

@@ -432,3 +432,24 @@ func TestStateFormats(t *testing.T) {
 		}
 	}
 }
+
+func TestADiscardLeavesNothingToRetry(t *testing.T) {
+	m := newMachine(t)
+	rollBack := func(text string) {
+		t.Helper()
+		m.write(m.Tree.Path(m.Path()), text)
+		m.must(m.withState(t.Context(), func(s *state) error {
+			return m.begin(t.Context(), s, Version{Text: text}, Wanted{Timeout: time.Minute})
+		}))
+		m.must(m.RollBack(t.Context(), "asked for"))
+		m.wantState(RolledBack)
+		m.must(m.DiscardRolledBack(t.Context()))
+	}
+	next := bridged + "\nauto vmbr3\niface vmbr3 inet manual\n\tbridge-ports none\n"
+	rollBack(next)
+	m.wantState(Unmanaged)
+	m.must(m.apply(bridged))
+	rollBack(next)
+	m.must(m.Retry(t.Context()))
+	m.wantState(Applied)
+}

@@ -103,6 +103,21 @@ func (n Node) Retry(ctx context.Context) error {
 	})
 }
 
+// DiscardRolledBack replaces a file of the tree that was rolled back with the version that is in effect. If
+// the tree has never had one, the file is removed.
+func (n Node) DiscardRolledBack(ctx context.Context) error {
+	w, _ := n.wanted(view.Of(n.Tree)) // a file with errors has not been tried
+	return n.withState(ctx, func(s *state) error {
+		switch {
+		case s.Trial != nil || !w.isManaged() || !s.rejects(w.version(*s)):
+			return nil
+		case s.Good == nil:
+			return pvefs.Explain(n.Tree.Remove(n.Path()))
+		}
+		return pvefs.Explain(n.Tree.SaveOver(n.Path(), w.Content, []byte(s.Good.Text)))
+	})
+}
+
 // ErrIncomplete is in the error of an apply that is confirmed, although a part of it has failed.
 var ErrIncomplete = errors.New("a part of the configuration could not be applied")
 

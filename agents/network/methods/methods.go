@@ -69,7 +69,7 @@ func Table(o Options) []method.Method {
 			Keys: change.With(names)},
 		method.Method{At: "PUT /nodes/{node}/network", Text: "Apply the pending changes to the node's network configuration.", OnNode: true, Needs: modify, Do: d.apply,
 			Keys: schema.Keys{"regenerate-frr": schema.Bool().Else(0).Help("Accepted for compatibility; has no effect.")}},
-		method.Method{At: "DELETE /nodes/{node}/network", Text: "Discard the pending changes to the node's network configuration.", OnNode: true, Needs: modify, Do: method.Silent(d.revert)},
+		method.Method{At: "DELETE /nodes/{node}/network", Text: "Discard the pending changes to the node's network configuration, and a change that was rolled back.", OnNode: true, Needs: modify, Do: method.Silent(d.revert)},
 		method.Method{At: "GET /nodes/{node}/network/{iface}", Text: "Show the configuration of a network interface.", OnNode: true, Needs: method.On("/nodes/{node}", "Sys.Audit"), Do: d.one},
 		method.Method{At: "PUT /nodes/{node}/network/{iface}", Text: "Change the configuration of a network interface. An IP address that is omitted from the request is removed.", OnNode: true, Needs: modify, Do: method.Silent(d.update),
 			Keys: change.With(schema.Keys{"delete": schema.KeysToDelete()})},
@@ -180,7 +180,7 @@ func (d domain) list(ctx context.Context, c *method.Call) (any, error) {
 	return method.Staged{Data: all, Changes: changes}, err
 }
 
-// changes is the difference between what is and what waits.
+// changes is the difference between what is and what waits. The head of a hunk names the interface in which it begins.
 func (d domain) changes(ctx context.Context) (string, error) {
 	if _, isStaged, err := d.text(); err != nil || !isStaged {
 		return "", err
@@ -189,7 +189,7 @@ func (d domain) changes(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	out, err := d.Run.Run(ctx, host.Command{Argv: []string{"diff", "-b", "-N", "-u", "--label", d.current(), "-", d.staged()}, Stdin: []byte(text)})
+	out, err := d.Run.Run(ctx, host.Command{Argv: []string{"diff", "-b", "-N", "-u", "-F", "^iface", "--label", d.current(), "-", d.staged()}, Stdin: []byte(text)})
 	if len(out) > 0 {
 		err = nil // the program calls a difference one
 	}
@@ -262,7 +262,12 @@ func (d domain) addLease(r method.Record, name string) {
 }
 
 func (d domain) revert(ctx context.Context, _ *method.Call) error {
-	return d.withStaged(ctx, d.unstage)
+	return d.withStaged(ctx, func() error {
+		if err := d.Host.DiscardRolledBack(ctx); err != nil {
+			return err
+		}
+		return d.unstage()
+	})
 }
 
 // refusal says which parameter of a change is at fault.

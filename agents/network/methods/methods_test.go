@@ -231,3 +231,30 @@ func TestVRFAndForwardingOfAnInterface(t *testing.T) {
 		}
 	}
 }
+
+func TestConsequencesNameZonesGuestsAndMistakes(t *testing.T) {
+	tree := resttest.NewTree(t)
+	tree.Put("etc/network/interfaces", before+"auto vmbr3\niface vmbr3 inet manual\n\tbridge-ports none\n")
+	tree.Put("sdn/.running-config", `{"zones":{"ids":{"vl":{"type":"vlan","bridge":"vmbr3"}}},"vnets":{"ids":{"vl10":{"type":"vnet","zone":"vl","tag":10}}}}`)
+	tree.Put("nodes/n1/lxc/101.conf", "net0: name=eth0,bridge=vl10\n")
+	tree.Put("nodes/n1/qemu-server/102.conf", "net0: virtio,bridge=vmbr0\n")
+	const ask, cutOff = "GET /etcpve/nodes/n1/network/consequences", `{"guests":[101],"warnings":[],"zones":["vl"]}`
+	s := tree.Serve(Table(options(t, tree)))
+	s.Want([][3]string{
+		{ask, `{"guests":[],"warnings":[],"zones":[]}`, `null,"message":"Permission check failed`},
+		{ask + "?remove=vmbr3", cutOff, ""},
+		{"DELETE /nodes/n1/network/vmbr3", `null}`, ""},
+		{ask, cutOff, ""},
+		{"DELETE /nodes/n1/network", `null}`, ""},
+		{"POST /nodes/n1/network iface=vmbr1&type=bridge&cidr=10.0.0.2/24", `null}`, ""},
+		{"PUT /nodes/n1/network/vmbr3 type=bridge&gateway6=fe80::1", `null}`, ""},
+		{ask, `{"guests":[],"warnings":["vmbr0 and vmbr1 both have the address 10.0.0.2/24"]`, ""},
+		{"PUT /nodes/n1/network/vmbr0 type=bridge&gateway=10.0.0.1", `null}`, ""},
+		{ask, `{"guests":[],"warnings":["vmbr0 has a gateway, but no address"]`, ""},
+		{"DELETE /nodes/n1/network", `null}`, ""},
+		{"PUT /nodes/n1/network/vmbr0 type=bridge&cidr=10.0.0.2/24&mtu=1450", `null}`, ""},
+	})
+	if _, body := s.Ask("GET", "/api2/json/nodes/n1/network", resttest.Root, nil); !strings.Contains(body, "@@ iface vmbr0 inet static") {
+		t.Errorf("the diff does not name the interface: %s", body)
+	}
+}

@@ -186,7 +186,7 @@ func (o Options) openShell(kind string, open opener) func(context.Context, *meth
 	return func(ctx context.Context, c *method.Call) (any, error) {
 		command := c.Values["cmd"]
 		if command == "ceph_install" {
-			return nil, method.BadParameter(map[string]string{"cmd": "installing Ceph from here is not supported"})
+			return nil, method.BadParameter(map[string]string{"cmd": "Ceph is not installed in a console; use POST /etcpve/nodes/{node}/ceph/install, or run 'pveceph install'"})
 		}
 		if command == "upgrade" && !c.Root() {
 			return nil, &method.Refusal{Status: http.StatusForbidden, Text: "Permission check failed (user != root@pam)"}

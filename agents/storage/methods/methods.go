@@ -164,10 +164,16 @@ func (d domain) defined(c *method.Call) (any, error) {
 		return nil, err
 	}
 	r := method.Record{"storage": s.ID, "type": s.Type}
-	if key := s.Value("encryption-key"); key != "" && c.Values["encryption-key"] != "" {
-		r["config"] = method.Record{"encryption-key": key}
+	if s.Value("encryption-key") == "" || c.Values["encryption-key"] == "" {
+		return r, nil
 	}
-	return r, nil
+	config := method.Record{"encryption-key": s.Value("encryption-key")}
+	r["config"] = config
+	// Whoever has a key generated could have supplied it too. For all but root, this is the only chance to save it.
+	if file, ok := secretOf(s.Type, "encryption-key"); ok && c.Values["encryption-key"] == "autogen" && !c.Shell() {
+		config["generated-key"], err = d.Tree.Text(file.filePath(s.ID))
+	}
+	return r, err
 }
 
 // describe is a storage as it is defined.

@@ -5,15 +5,11 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"slices"
 	"strings"
 
-	"etcpve/agents/ceph/daemon"
 	"etcpve/agents/ceph/methods"
-	"etcpve/agents/ceph/packages"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/method/returns"
-	"etcpve/agents/kit/proxy"
 	"etcpve/agents/tools"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/schema"
@@ -50,15 +46,7 @@ type tool struct {
 }
 
 func (t tool) install(ctx context.Context, c *cli.Call) error {
-	env, err := proxy.Environment(t.Tree)
-	if err != nil {
-		return err
-	}
-	missing := slices.Compact(slices.Sorted(maps.Values(daemon.MissingPrograms())))
-	if err := (packages.Installer{Run: t.Machine.Runner, Env: env, Output: c.Out}).Install(ctx, c.Value("version"), missing); err != nil {
-		return err
-	}
-	version, err := t.Machine.Version(ctx, "mon")
+	version, err := methods.Install(ctx, t.Options, c.Value("version"), c.Out)
 	if err == nil {
 		_, err = fmt.Fprintln(c.Out, "installed", version)
 	}

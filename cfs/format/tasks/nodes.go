@@ -57,6 +57,7 @@ func diskTypes() []Type {
 			"subsysnqn": schema.Text().Long(223).Help("Refuse unless the controller still leads to this subsystem."),
 			"portal":    schema.Text().Long(128).Help("Refuse unless the controller still leads to this portal."),
 		}},
+		{Name: "cephinstall", Text: "Install Ceph's packages."},
 		{Name: "zfsinstall", Text: "Install ZFS, and build its module."},
 		named("zfsremove", "Destroy a ZFS pool that has no datasets.", vacate),
 	}

@@ -26,7 +26,11 @@ func (d Domain) Resources(c *method.Call, nodes []string) (all []method.Record) 
 			if isOldForm {
 				return method.Record{"id": "sdn/" + node + "/" + id, "type": "sdn", "sdn": id, "node": node, "status": state.Name}
 			}
-			return method.Record{"id": "network/" + node + "/" + kind + "/" + id, "type": "network", "network-type": kind, "network": id, "node": node, "status": state.Name}
+			r := method.Record{"id": "network/" + node + "/" + kind + "/" + id, "type": "network", "network-type": kind, "network": id, "node": node, "status": state.Name}
+			if state.Name == status.Error {
+				r.Put("statusmsg", state.Reason)
+			}
+			return r
 		}
 		for _, z := range a.Zones {
 			if z.IsOn(node) && c.Can(sdn.ZonePath(z.ID), "SDN.Audit") {

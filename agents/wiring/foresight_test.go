@@ -1,0 +1,116 @@
+package wiring
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"etcpve/agents/rest/resttest"
+)
+
+// wantAnswer fails unless the answer to a request has a text.
+func (d *desk) wantAnswer(text, who, what string, form ...string) {
+	d.Helper()
+	if _, body := d.request(who, what, form...); !strings.Contains(body, text) {
+		d.Errorf("%s %q:\ngot  %swant %s", what, form, body, text)
+	}
+}
+
+func TestDependantsAreWhatARemovalTakesAlongOrBreaks(t *testing.T) {
+	d := newDesk(t)
+	d.write("storage.cfg", "dir: safe\n\tpath /safe\n\tcontent backup,iso\n")
+	d.write(example, "ide2: safe:iso/a.iso,media=cdrom\n")
+	d.write("nodes/n1/qemu-server/101.conf", "memory: 16\n")
+	d.write("jobs.cfg", "vzdump: nightly\n\tschedule 21:00\n\tall 1\n\tstorage safe\n")
+	d.people.Put("ha/resources.cfg", "vm: 100\n\nvm: 101\n")
+	d.write("ha/rules.cfg", "node-affinity: alone\n\tresources vm:100\n\tnodes n1\n")
+	const list = "GET /etcpve/dependants"
+	d.wantAnswer(`{"effect":"breaks","file":"jobs.cfg","key":"storage","owner":"nightly","owner-kind":"job"}`, resttest.Root, list, "kind", "storage", "id", "safe")
+	d.wantAnswer(`{"data":[{"effect":"breaks","file":"`+example+`","key":"ide2","vmid":100}]}`, resttest.Ann, list, "kind", "storage", "id", "safe")
+	d.wantAnswer(`"effect":"goes","file":"ha/rules.cfg"`, resttest.Root, list, "kind", "ha-resource", "id", "100")
+	d.write("ha/rules.cfg", "node-affinity: both\n\tresources vm:100,vm:101\n\tnodes n1\n")
+	d.wantAnswer(`"effect":"shrinks","file":"ha/rules.cfg"`, resttest.Root, list, "kind", "ha-resource", "id", "100")
+}
+
+// lastChange returns the newest entry of the history that somebody sees.
+func (d *desk) lastChange(who string) (undo string, mayUndo bool) {
+	d.Helper()
+	var changes []struct {
+		ID      int
+		MayUndo *int `json:"may-undo"`
+	}
+	d.get(&changes, who, "GET changes", "limit", "1", "patch", "1")
+	return fmt.Sprintf("POST /etcpve/changes/%d/undo", changes[0].ID), changes[0].MayUndo == nil
+}
+
+func TestTheHistorySaysWhoMayUndo(t *testing.T) {
+	d := newDesk(t)
+	root := d.administrator()
+	d.write(example, "memory: 256\n")
+	d.succeed(root, "PUT /access/acl", "path", "/storage/open", "users", "ann@pve", "roles", "PVEDatastoreUser")
+	d.succeed(resttest.Ann, "POST /etcpve/apply", "files", `{"`+example+`":"memory: 512\n"}`)
+	if _, mayUndo := d.lastChange(resttest.Ann); !mayUndo {
+		t.Error("she is told that she may not undo her own change")
+	}
+	d.succeed(root, "POST /storage", "storage", "open", "type", "dir", "path", d.dir+"/open", "disable", "1")
+	d.succeed(root, "PUT /access/acl", "path", "/storage/local", "users", "ann@pve", "roles", "PVEDatastoreUser")
+	d.succeed(root, "PUT /storage/open", "content", "iso")
+	undo, mayUndo := d.lastChange(resttest.Ann)
+	if mayUndo {
+		t.Error("she is offered to undo root's change of a storage")
+	}
+	d.succeed(root, "POST /storage", "storage", "finance", "type", "dir", "path", d.dir+"/finance", "disable", "1")
+	if status, body := d.request(resttest.Ann, undo); status != http.StatusForbidden || strings.Contains(body, "finance") {
+		t.Errorf("got %d %s, want 403 without the name of the hidden storage", status, body)
+	}
+}
+
+func TestAnUndoSaysThatATokenStaysWithoutItsSecret(t *testing.T) {
+	d := newDesk(t)
+	root := d.administrator()
+	d.write("user.cfg", strings.Replace(d.people.Read("user.cfg"), "token:ann@pve!ci:0:0:\n", "", 1))
+	undo, _ := d.lastChange(root)
+	if body := d.succeed(root, undo); strings.Contains(body, "without its secret") {
+		t.Errorf("the undo of an editor's removal warns: %s", body)
+	}
+	d.await("the return of the secret", func() bool {
+		status, _ := d.request(resttest.Ann, "GET /version")
+		return status == http.StatusOK
+	})
+	d.succeed(root, "DELETE /access/users/ann@pve/token/ci")
+	undo, _ = d.lastChange(root)
+	d.wantAnswer("the token ann@pve!ci comes back without its secret", root, undo, "dry-run", "1")
+}
+
+func TestWhatCanNeverWorkIsRefusedAtItsField(t *testing.T) {
+	d := newDesk(t)
+	root := d.administrator()
+	d.wantAnswer(`"url":"the URL must begin with http`, root, "POST /cluster/notifications/endpoints/webhook", "name", "chat", "method", "post", "url", "chat.example.com/hook")
+	d.wantAnswer(`"until":"this time has passed`, root, "POST /etcpve/alerts/silences", "id", "late", "until", "2020-01-01")
+	d.wantAnswer(`"this node has a quorum"`, root, "POST /etcpve/quorum")
+	for at, key := range map[string]string{"POST+/etcpve/alerts/silences": "until", "POST+/etcpve/jobs/snapshot": "vmid"} {
+		_, body := d.Ask("GET", "/schema?at="+at, root, nil)
+		_, rule, _ := strings.Cut(body, `"`+key+`":{`)
+		if rule, _, _ = strings.Cut(rule, "}"); rule == "" || strings.Contains(rule, `"optional":1`) {
+			t.Errorf("%s: %s has the rule {%s}, want a required one", at, key, rule)
+		}
+	}
+}
+
+func TestAGeneratedKeyIsHandedToItsCreator(t *testing.T) {
+	d := newDesk(t)
+	var answer struct {
+		Config struct {
+			Key string `json:"generated-key"`
+		}
+	}
+	d.must(json.Unmarshal([]byte(d.succeed(resttest.Root, "POST /storage", "storage", "safe", "type", "datastore", "path", d.dir+"/safe", "disable", "1", "encryption-key", "autogen")), &struct{ Data any }{&answer}))
+	if key := d.people.Read("priv/storage/safe.enc"); key == "" || answer.Config.Key != key {
+		t.Errorf("got the key %q, want that of the storage's file", answer.Config.Key)
+	}
+	if body := d.succeed(resttest.Root, "PUT /storage/safe", "content", "backup"); strings.Contains(body, "generated-key") {
+		t.Errorf("a later change reveals the key: %s", body)
+	}
+}
