@@ -3,6 +3,8 @@ package wiring
 import (
 	"testing"
 
+	browser "github.com/chromedp/chromedp"
+
 	"etcpve/fixtures/long"
 )
 
@@ -62,4 +64,25 @@ func TestTheFirstBridgeInTheBrowser(t *testing.T) {
 	}`)
 	v.does("Apply", "Apply", "?It is rolled back in 9 min", "?Open the node at its new address 10.97.0.1")
 	v.prints(1, "ip -o -4 address show vmbr0", "10.97.0.1/24")
+}
+
+// TestAChangeThatCutsTheBrowserOffIsRolledBack has the browser reach the node from another machine, at an address that the node then loses.
+func TestAChangeThatCutsTheBrowserOffIsRolledBack(t *testing.T) {
+	long.Test(t, "browser")
+	v := newVisitor(t)
+	v.visitLab(1)
+	v.lab.Do("node", "2")
+	const address = "ip -o -4 address show eth0"
+	v.write("nodes/n1/config", v.read("nodes/n1/config")+"network-timeout: 30\n")
+	v.write("nodes/n1/interfaces", "auto eth0\niface eth0 inet static\n\taddress 10.77.0.1/24\n")
+	v.prints(1, "pveagent pvenode network status", "applied")
+	v.do(browser.Navigate("https://" + v.lab.ForwardFrom(2, "10.77.0.1:8006") + "/#/node/n1/network"))
+	v.enter(visitorName)
+	v.does("eth0: Edit", "cidr=10.97.0.1/24", "Save", ".", "Apply", "Apply")
+	v.prints(1, address, "10.97.0.1/24")
+	v.does("?Open the node at its new address 10.97.0.1")
+	v.savesPictures("cut-off")
+	v.prints(1, address, "10.77.0.1/24")
+	v.does("?The last change was rolled back", "!No connection", "Discard", "Discard", "!The last change was rolled back")
+	v.saved("nodes/n1/interfaces", "address 10.77.0.1/24")
 }

@@ -2,8 +2,10 @@ package wiring
 
 import (
 	"cmp"
+	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"etcpve/cfs/format/user"
 	"etcpve/fixtures/long"
@@ -21,7 +23,7 @@ type thing struct {
 
 var things = []thing{
 	{"permissions/groups", "Groups", "ops", "groupid=ops", "comment=keeps things running", "user.cfg", "group:ops::keeps"},
-	{"permissions/users", "Users", "eve@pve", "login=eve|password=open-sesame|password-again=open-sesame|expire=2040-01-01", "email=eve@example.org", "user.cfg", "2208988800:::eve@example.org"},
+	{"permissions/users", "Users", "eve@pve", "login=eve|password=open-sesame|password-again=open-sesame|expire=2040-01-01", "email=eve@example.org", "user.cfg", fmt.Sprint(time.Date(2040, 1, 1, 23, 59, 59, 0, time.Local).Unix(), ":::eve@example.org")},
 	{"permissions/roles", "Roles", "Looker", "roleid=Looker|privs:VM.Audit=1", "privs:VM.Console=1", "user.cfg", "role:Looker:VM.Audit,VM.Console:"},
 	{"permissions/permissions", "Permissions", "/vms admin@pve PVEVMUser", "path=/vms|who=admin@pve|roles=PVEVMUser", "", "user.cfg", "acl:1:/vms:admin@pve:PVEVMUser:"},
 	{"permissions/realms", "Realms", "sso", "realm=sso|type=openid|issuer-url=https://127.0.0.1:1/|client-id=page", "comment=one way in", "domains.cfg", "comment one way in"},
@@ -37,7 +39,7 @@ var things = []thing{
 	{"settings", "Metric servers", "graph", "id=graph|type=graphite|server=127.0.0.1|port=2003|disable=1", "port=2004", "status.cfg", "port 2004"},
 	{"mappings", "USB devices", "stick", "id=stick|map.node=n1|map.id=1234:5678", "map.id=1234:9999", "mapping/usb.cfg", "id=1234:9999"},
 	{"mappings", "CPU models", "old", "cputype=old|reported-model=kvm64", "flags=+aes", "virtual-guest/cpu-models.conf", "flags +aes"},
-	{"notifications", "Webhooks", "chat", "name=chat|url=http://127.0.0.1:1/|method=post|header.name=X|header.value=y", "comment=team", "notifications.cfg", "name=X,value=eQ=="},
+	{"notifications", "Webhooks", "chat", "name=chat|url=http://127.0.0.1:1/|method=post|header.name=X|header.value=y|everything=0", "comment=team", "notifications.cfg", "name=X,value=eQ=="},
 	{"notifications", "Matchers", "errors", "name=errors|target=mail-to-root", "match-severity=error", "notifications.cfg", "match-severity error"},
 	{"alerts", "Silences", "work", "id=work|until=2040-01-01 18:00|condition=node-offline", "comment=new switch", "alerts.cfg", "comment new switch"},
 	{"alerts", "Heartbeats", "outside", "id=outside|url=http://127.0.0.1:1/", "interval=300", "alerts.cfg", "interval 300"},

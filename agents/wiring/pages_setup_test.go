@@ -22,11 +22,15 @@ func TestFirstStepsInTheBrowser(t *testing.T) {
 	v.part("dead node", (*visitor).restoresFromALivingNode)
 }
 
+// savesPictures saves the page at 1280 pixels, and in the dark theme on a phone, if TOUR names a directory.
 func (v *visitor) savesPictures(name string) {
 	if dir := os.Getenv("TOUR"); dir != "" {
+		v.do(browser.EmulateViewport(1280, 720))
 		v.saveScreenshot(filepath.Join(dir, "desktop", name+".png"), false)
+		v.script(`document.documentElement.style.colorScheme = "dark"`)
 		v.do(browser.EmulateViewport(360, 740))
 		v.saveScreenshot(filepath.Join(dir, "phone", name+".png"), false)
+		v.script(`document.documentElement.style.colorScheme = "light dark"`)
 		v.do(browser.EmulateViewport(1440, 900))
 	}
 }

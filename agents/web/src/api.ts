@@ -45,7 +45,8 @@ const advice: Record<number, Text> = { 401: "sessionEnded", 403: "forbidden", 59
 /** A failure in words. */
 export function explain(e: unknown): string {
 	const { status, message } = refusal(e);
-	const text = advice[status];
+	const isForRoot = status === 403 && /user != root@pam|only root/i.test(message);
+	const text = isForRoot ? "onlyRoot" : advice[status];
 	return text ? `${t(text)} (${message})` : message || t("noAnswer");
 }
 
@@ -77,7 +78,8 @@ export const warningOf = (list?: unknown[]) => list && warnings.get(list);
 /** Sends a request and returns the data of its answer, or what stands beside that. */
 async function send<T>(verb: string, url: string, values: Values, part = "data", signal?: AbortSignal): Promise<T> {
 	const form = new URLSearchParams(pairs(values));
-	const inPath = verb === "GET" || verb === "DELETE";
+	// Proxies log URLs, so a password always goes into the body.
+	const inPath = verb === "GET" || (verb === "DELETE" && !form.has("password"));
 	const query = inPath && form.size > 0 ? `?${form}` : "";
 	let answer: Response;
 	try {
@@ -98,8 +100,10 @@ async function send<T>(verb: string, url: string, values: Values, part = "data",
 		if (warning && Array.isArray(body[part])) warnings.set(body[part], warning);
 		return body[part];
 	}
-	if (answer.status === 401 && !url.startsWith("/session")) lost();
-	const errors = Object.entries(body.errors ?? {}).map(([name, reason]) => [name, plainly(textOf(reason))]);
+	// A 401 that names a field is about the password in it, not about the session.
+	const isUnknown = answer.status === 401;
+	if (isUnknown && !body.errors && !url.startsWith("/session")) lost();
+	const errors = Object.entries(body.errors ?? {}).map(([name, reason]) => [name, isUnknown ? t("wrongPassword") : plainly(textOf(reason))]);
 	throw new Refusal(answer.status, plainly(String(body.message ?? answer.statusText).trim()), Object.fromEntries(errors));
 }
 

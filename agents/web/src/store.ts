@@ -16,6 +16,12 @@ export type Resource = {
 	tags?: string;
 	lock?: string;
 	hastate?: string;
+	/** A node sends its guests away, or has done so. */
+	drain?: "draining" | "drained";
+	/** A storage cannot be activated on its node. */
+	inactive?: number;
+	/** Why a zone or fabric has failed on its node. */
+	statusmsg?: string;
 	template?: number;
 	uptime?: number;
 	cpu?: number;
@@ -83,6 +89,8 @@ export type Note = {
 	upid?: string;
 	node?: string;
 	bad?: boolean;
+	/** It stays until it is forgotten. */
+	isBusy?: boolean;
 	/** Opens the form again that has begun the task. */
 	retry?: () => unknown;
 	/** How much of an upload is sent, from 0 to 1, and what ends it. */
@@ -136,7 +144,16 @@ export function guestName(vmid: unknown): string {
 	return g ? nameOf(g) : String(vmid);
 }
 export const tagsOf = (r: Resource) => r.tags?.split(/[;, ]+/).filter(Boolean) ?? [];
-export const onlineNodes = () => state.resources?.filter((r) => r.type === "node" && r.status === "online").map((r) => r.node) ?? [];
+/** The state of an object as the page shows it. The API's status has only the values that Proxmox VE has. */
+export function stateOf(r: Resource): string | undefined {
+	if (r.type === "node" && r.status === "online") return r.drain ?? (r.hastate === "maintenance" ? "inMaintenance" : r.status);
+	return r.inactive ? "inactive" : r.status;
+}
+/** The nodes that are online. Those that would not keep a guest come last, so that forms do not propose them. */
+export function onlineNodes(): string[] {
+	const online = state.resources?.filter((r) => r.type === "node" && r.status === "online") ?? [];
+	return online.sort((a, b) => Number(stateOf(a) !== "online") - Number(stateOf(b) !== "online")).map((r) => r.node);
+}
 
 /** A guest's path in the API, the same as the table of methods has it, and its name under high availability. */
 export const guestPath = (g: Resource) => fill(guestMethod(g), g);

@@ -1,7 +1,7 @@
 // The header of all pages: the search, the making of guests, the user's menu and the keyboard shortcuts.
 
 import { useEffect } from "preact/hooks";
-import { session } from "../api";
+import { explain, refusal, session } from "../api";
 import { create, creations } from "../creations";
 import { Buttons, MenuButton, perform } from "../parts/actions";
 import { Options } from "../parts/choices";
@@ -12,7 +12,7 @@ import { go, link } from "../router";
 import { put, useStore } from "../store";
 import { type Text, t } from "../texts";
 import { paint, theme, themes } from "../theme";
-import { Brand, LanguageField } from "../views/login";
+import { Brand, LanguageField, logoutFailure } from "../views/login";
 import { Search } from "./search";
 
 const focus = (selector: string) => document.querySelector<HTMLElement>(selector)?.focus();
@@ -35,7 +35,10 @@ function shortcut(e: KeyboardEvent) {
 }
 
 async function logOut() {
-	await session.end();
+	await session.end().catch((e) => {
+		if (refusal(e).status === 0) throw e; // the browser still has its ticket
+		sessionStorage.setItem(logoutFailure, explain(e));
+	});
 	location.reload(); // so that nothing of this user stays in memory
 }
 

@@ -13,7 +13,7 @@ import { useWindow } from "../parts/window";
 import { isAbout, levelOf, type Problem, useProblems } from "../problems";
 import { may } from "../rights";
 import { go, objectAt, routeOf, useRoute } from "../router";
-import { isGuest, nameOf, put, type Resource, tagsOf, useStore } from "../store";
+import { isGuest, nameOf, put, type Resource, stateOf, tagsOf, useStore } from "../store";
 import { type Text, t, word } from "../texts";
 import { kinds } from "../views";
 
@@ -113,7 +113,7 @@ export function Tree() {
 
 /** The state is a badge on the icon, the tags are small labels, and the worst problem is a sign at the end of the row. */
 function Label({ item: { of, folder }, by, problems }: { item: Item; by: string; problems: Problem[] }) {
-	const status = of?.lock ? "locked" : of?.status;
+	const status = of?.lock ? "locked" : of && stateOf(of);
 	const marked = status && status !== "available" && !of?.template;
 	const icon = <Icon name={of?.template ? "template" : (of?.type ?? (folder ? (groupings[by]?.icon ?? "folder") : "datacenter"))} />;
 	const problem = of && problems.find((p) => isAbout(p, of));
@@ -130,6 +130,7 @@ function Label({ item: { of, folder }, by, problems }: { item: Item; by: string;
 			<span class="name">
 				{of ? nameOf(of) : (folder ?? t("datacenter"))}
 				{of?.storage && by !== "byNode" && ` (${of.node})`}
+				{of?.drain && ` (${t(of.drain)})`}
 			</span>
 			{of?.tags && <Tags of={of} small />}
 			{problem && (

@@ -12,7 +12,7 @@ import { Command, command } from "./command";
 import { Dialog, DialogForm, show, useAttempt } from "./dialog";
 import { Diff } from "./diff";
 import { once, useLoad, useResult } from "./load";
-import { subjectOf } from "./status";
+import { Complaints, subjectOf } from "./status";
 import { begun } from "./task";
 
 type ChangedFile = { path: string; change: string; from?: string; diff?: string; secret?: number };
@@ -25,12 +25,13 @@ type Change = {
 	task?: string;
 	message?: string;
 	"no-undo"?: string;
+	"may-undo"?: number;
 	files: ChangedFile[];
 };
 type Remark = { node: string; path?: string; key?: string; text: string };
 type Step = Remark & { object: string; interrupts: boolean; destroys: boolean };
 type Plan = { steps: Step[]; pending: Remark[]; warnings: Remark[]; errors: Remark[]; unknown: Remark[] };
-export type Outcome = { files: ChangedFile[]; digest: string; plan?: Plan };
+export type Outcome = { files: ChangedFile[]; digest: string; plan?: Plan; warnings?: string[] };
 
 /** How many lines of a file's diff show before the rest is unfolded. */
 const shortDiff = 12;
@@ -111,6 +112,7 @@ function Review({ title, verb, path, values, done, close }: Reviewed & { close: 
 			>
 				{!data && !refused && <p class="quiet">{t("loading")}</p>}
 				{data?.files.length === 0 && <p>{t("nothingToChange")}</p>}
+				<Complaints of={data?.warnings?.map((reason) => ({ reason }))} mild />
 				{data?.files.map((f) => (
 					<FileChange key={f.path} of={f} />
 				))}
@@ -146,7 +148,11 @@ export function Feed({ path, user }: { path?: string; user?: string }) {
 							<span>
 								<b>{[c.message, c.task && taskName(c.task), authorOf(c)].filter(Boolean).join(" · ")}</b> <small>{`${moment(c.time)} · ${c.node}`}</small>
 							</span>
-							{c["no-undo"] ? <small>{`${t("noUndo")}: ${c["no-undo"]}`}</small> : <Buttons of={[{ name: t("undo"), act: () => undo(c) }]} />}
+							{c["no-undo"] ? (
+								<small>{`${t("noUndo")}: ${c["no-undo"]}`}</small>
+							) : (
+								<Buttons of={[c["may-undo"] !== 0 && { name: t("undo"), act: () => undo(c) }]} />
+							)}
 						</header>
 						{c.files.map((f) => (
 							<FileChange key={f.path} of={f} named={f.path !== path} />

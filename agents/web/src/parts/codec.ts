@@ -20,9 +20,12 @@ export const base64: Codec = {
 	write: (typed) => btoa(String.fromCharCode(...new TextEncoder().encode(typed))),
 };
 
+const localDay = (at: Date) => new Date(at.getTime() - at.getTimezoneOffset() * 60_000).toISOString().slice(0, 10);
+
+/** The last day on which something is valid, in the browser's time zone. */
 const date: Codec = {
-	read: lenient((sent) => (Number(sent) ? new Date(Number(sent) * 1000).toISOString().slice(0, 10) : "")),
-	write: (typed) => String(Date.parse(typed) / 1000 || 0),
+	read: lenient((sent) => (Number(sent) ? localDay(new Date(Number(sent) * 1000)) : "")),
+	write: (typed) => String(Date.parse(`${typed}T23:59:59`) / 1000 || 0),
 };
 
 export function codecOf(name: string, rule: Property): Codec {

@@ -1,8 +1,9 @@
 // Registers: things of one kind which the API lists, adds, changes and removes. All forms come from its methods.
 
 import type { ComponentChildren } from "preact";
-import { ask, fill, type Names, type Values } from "../api";
+import { ask, fill, type Names, Refusal, type Values } from "../api";
 import { bytes, moment } from "../numbers";
+import { findMoved } from "../positions";
 import { may } from "../rights";
 import { link } from "../router";
 import { defaultOf, type Properties, type Property } from "../schema";
@@ -11,6 +12,7 @@ import { inSentence, labelOf, type Text, t, valueName } from "../texts";
 import { actionColumn, Buttons, type Offer, type Offers, perform } from "./actions";
 import { codecOf, textOf } from "./codec";
 import { collect } from "./collect";
+import { consequencesOf, type Removed } from "./dependants";
 import { Failure } from "./dialog";
 import { Facts } from "./facts";
 import { isOn, threeWay } from "./field";
@@ -60,6 +62,8 @@ export type RegisterProps = {
 	/** Those that cannot be edited either. */
 	readOnly?: (row: Row) => boolean;
 	remove?: (row: Row) => unknown;
+	/** The object whose dependants the removal names. */
+	removed?: (row: Row) => Removed;
 	actions?: (row: Row) => Offers;
 	buttons?: Offers;
 	/** Moves a row that was dragged onto another. */
@@ -118,25 +122,30 @@ export function Register(props: RegisterProps) {
 	const add = () =>
 		openForm({ title: t("addOne", inSentence(t(props.noun ?? name))), method: `POST ${list}`, of, fields, verb: t("add"), ...props.form, ...props.add });
 	const withDetail = async (row: Row) => ({ ...row, ...(props.detail && (await ask<Row>("GET", fill(item, names(row))))) });
-	const reread = async (old: Row) => {
+	/** Reads a row again, and has the names of its form follow it to its present position. */
+	const reread = async (old: Row, target: Names) => {
 		const answer = await ask<never>("GET", fill(list, of), props.query);
-		const now = (props.rows?.(answer) ?? (answer as Row[])).find((row) => key(row) === key(old));
-		return now && withDetail(now);
+		const all = props.rows?.(answer) ?? (answer as Row[]);
+		const now = id === "pos" ? findMoved(all, old) : all.find((row) => key(row) === key(old));
+		if (!now && id === "pos") throw new Refusal(409, t("rowChanged"));
+		if (now) target[id] = key(now);
+		return now && withDetail({ ...now, [id]: old[id] });
 	};
-	// Where things go by their position, only the digest of the list tells that a row is still the same.
 	const edit = (row: Row): Offer => ({
 		name: t("edit"),
 		act: async () => {
-			const form = { values: await withDetail(row), reread: id === "pos" ? undefined : () => reread(row), ...props.form, ...props.edit };
+			const target = names(row);
+			const form = { values: await withDetail(row), reread: () => reread(row, target), ...props.form, ...props.edit };
 			const draft = (changes: Typed) => collect(props.file ?? "", changes, key(row));
-			await openForm({ title: title(row), method: `PUT ${item}`, of: names(row), fields, collect: hasSections(props.file) ? draft : undefined, ...form });
+			await openForm({ title: title(row), method: `PUT ${item}`, of: target, fields, collect: hasSections(props.file) ? draft : undefined, ...form });
 		},
 	});
-	const remove = (row: Row) =>
+	const remove = async (row: Row) =>
 		sure({
 			to: title(row),
 			name: t("remove"),
 			text: t(props.removal ?? "sureRemoveEntry", describe(row)),
+			consequences: props.removed && (await consequencesOf(props.removed(row))),
 			call: ["DELETE", fill(item, names(row)), id === "pos" ? { digest: textOf(row.digest) || undefined } : {}],
 		});
 	const rules = useRules(props.presets ? `POST ${list}` : "");

@@ -3,12 +3,12 @@
 import type { ComponentChildren } from "preact";
 import { bytes, percent } from "../numbers";
 import { link } from "../router";
-import { nameOf, type Resource, tagsOf, useStore } from "../store";
+import { nameOf, type Resource, stateOf, tagsOf, useStore } from "../store";
 import { t, word } from "../texts";
 import { Icon } from "./icon";
 
 /** The states of an HA resource that have other names in the page. */
-const haStates: Record<string, string> = { request_start: "starting", request_stop: "stopping", recovery: "recovering" };
+const haStates: Record<string, string> = { request_start: "starting", request_stop: "stopping", recovery: "recovering", fence: "fenced", freeze: "frozen" };
 export const haState = (state = "unknown") => haStates[state] ?? state;
 
 export const stateColours: Record<string, string> = {
@@ -21,7 +21,12 @@ export const stateColours: Record<string, string> = {
 	starting: "warn",
 	stopping: "warn",
 	disabled: "",
-	fence: "bad",
+	fenced: "bad",
+	frozen: "warn",
+	inactive: "bad",
+	draining: "warn",
+	drained: "warn",
+	inMaintenance: "warn",
 	recovering: "bad",
 	pending: "warn",
 	failed: "bad",
@@ -113,7 +118,7 @@ export const Heading = ({ of: r, children }: { of: Resource; children?: Componen
 	<header class="bar heading">
 		<Icon name={r.type} />
 		<h1>{nameOf(r)}</h1>
-		{r.status && <State of={r.template ? "template" : r.status} lock={r.lock} />}
+		{r.status && <State of={r.template ? "template" : stateOf(r)} lock={r.lock} />}
 		{r.node && r.type !== "node" && <a href={link("node", r.node)}>{r.node}</a>}
 		<span>
 			<Tags of={r} />

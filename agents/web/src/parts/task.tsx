@@ -1,5 +1,6 @@
 // Tasks: what takes long answers the name of one. It is followed until it ends.
 
+import type { ComponentChildren } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
 import { ask, at, explain, fill, type Item, type Path, type Refusal, refusal, type Takes, type Verb } from "../api";
 import { coalesce } from "../coalesce";
@@ -64,27 +65,50 @@ type Deed<V extends Verb, P extends string> = {
 	mild?: boolean;
 	/** Why the node would refuse it. */
 	obstacle?: string;
+	/** What else it takes along or breaks. */
+	consequences?: ComponentChildren;
 	done?: () => void;
 };
 
 /** Uses a method after a question. A refusal stands in the dialog. */
-export function sure<V extends Verb, P extends string>({ to, name, call: [verb, path, values], done, obstacle, ...asked }: Deed<V, P>) {
+export function sure<V extends Verb, P extends string>({ to, name, call: [verb, path, values], done, obstacle, consequences, ...asked }: Deed<V, P>) {
 	const checkGuest = sameGuests(/\/(?:qemu|lxc)\/(\d+)/.exec(path)?.[1]);
 	const act = async () => {
 		await checkGuest();
 		begun(`${to}: ${name}`, await ask<unknown, V, P>(verb, path, values));
 		done?.();
 	};
-	const more = obstacle ? <Obstacle>{obstacle}</Obstacle> : <Command of={command(verb, path, values ?? {})} />;
+	const more = (
+		<>
+			{consequences}
+			{obstacle ? <Obstacle>{obstacle}</Obstacle> : <Command of={command(verb, path, values ?? {})} />}
+		</>
+	);
 	confirm({ title: `${to}: ${name}`, verb: name, act, more, ...asked });
+}
+
+/** The exit status of a backup in which some guests have failed. Clients of the API match these words. */
+const jobErrors = "job errors";
+
+/** A text of a node that may quote that exit status. */
+export const wordedResult = (text = "") => text.replace(jobErrors, t("backupsFailed"));
+
+/** The state of a task. A backup that has failed for some guests gets their reasons from its log. */
+async function readStatus(node: string, upid: string): Promise<Status> {
+	const path = at`/nodes/${node}/tasks/${upid}`;
+	const status = await ask<Status>("GET", `${path}/status`);
+	if (status.exitstatus !== jobErrors) return status;
+	const log = await ask<{ t: string }[]>("GET", `${path}/log`, { limit: chunk }).catch(() => []);
+	const reasons = log.flatMap((line) => /ERROR: (Backup of VM .*)/.exec(line.t)?.[1] ?? []);
+	const shown = reasons.length > 3 ? [...reasons.slice(0, 3), t("andMore", reasons.length - 3)] : reasons;
+	return { ...status, exitstatus: shown.join("; ") || wordedResult(jobErrors) };
 }
 
 /** Waits for the end of what was begun, or until a time, and returns why it failed, if it did. */
 export async function ended(answer: unknown, pause = 1000, until = Infinity): Promise<string | undefined> {
 	if (!isTask(answer)) return;
-	const path = at`/nodes/${answer.split(":")[1] ?? ""}/tasks/${answer}/status`;
 	while (Date.now() < until) {
-		const now = await ask<Status>("GET", path);
+		const now = await readStatus(answer.split(":")[1] ?? "", answer);
 		if (now.status === "stopped") return good(now.exitstatus) ? undefined : now.exitstatus;
 		await new Promise((then) => setTimeout(then, pause));
 	}
@@ -121,7 +145,7 @@ function useTask(node = "", upid = "") {
 		let timer: ReturnType<typeof setTimeout>;
 		let gone = false;
 		const look = async () => {
-			const now = isActive() ? await ask<Status>("GET", at`/nodes/${node}/tasks/${upid}/status`).catch(() => undefined) : undefined;
+			const now = isActive() ? await readStatus(node, upid).catch(() => undefined) : undefined;
 			if (gone) return;
 			if (now) set(now);
 			if (now?.status === "stopped") settle();
@@ -153,7 +177,7 @@ const successText = (status?: Status) => t(status?.exitstatus !== "OK" ? "isDone
 
 function One({ note }: { note: Note }) {
 	const status = useTask(note.node, note.upid);
-	const ended = (!note.upid && !note.upload) || status?.status === "stopped";
+	const ended = (!note.upid && !note.upload && !note.isBusy) || status?.status === "stopped";
 	const failed = note.bad || (ended && note.upid !== undefined && !good(status?.exitstatus));
 	useEffect(() => {
 		if (!ended || failed) return;

@@ -39,7 +39,7 @@ function RoleSetting({ name, value, required }: { name: string; value?: string; 
 	);
 }
 
-export function GrantFields({ values, set, fixedPath }: Editor & { fixedPath: boolean }) {
+export function GrantFields({ values, set, fixedPath, fixedHolder }: Editor & { fixedPath: boolean; fixedHolder: boolean }) {
 	const users = useList<{ userid: string; tokens?: { tokenid: string }[] }>("/access/users", { full: 1 }) ?? [];
 	const groups = useList("/access/groups") ?? [];
 	const who = [...groups.map((g) => `@${g.groupid}`), ...users.flatMap((u) => [u.userid, ...(u.tokens ?? []).map((token) => `${u.userid}!${token.tokenid}`)])];
@@ -48,15 +48,17 @@ export function GrantFields({ values, set, fixedPath }: Editor & { fixedPath: bo
 	return (
 		<Part>
 			{!fixedPath && <Setting name="path" help={t("pathHelp")} choices={paths()} typable />}
-			<Setting
-				name="who"
-				label={t("who")}
-				rule={{}}
-				required
-				typable
-				choices={who.map((one) => choice(one, one.startsWith("@") ? t("group") : ""))}
-				set={choose}
-			/>
+			{!fixedHolder && (
+				<Setting
+					name="who"
+					label={t("who")}
+					rule={{}}
+					required
+					typable
+					choices={who.map((one) => choice(one, one.startsWith("@") ? t("group") : ""))}
+					set={choose}
+				/>
+			)}
 			<RoleSetting name="roles" value={values.roles} required />
 			<Setting name="propagate" />
 		</Part>

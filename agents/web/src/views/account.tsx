@@ -16,7 +16,7 @@ import { type Text, t, word } from "../texts";
 import { introduce } from "../webauthn";
 import { changePassword, Tokens } from "./permissions";
 
-type Factor = { id: string; type: string; description: string; created: number };
+type Factor = { id: string; type: string; description: string; created: number; remaining?: number };
 type Added = { id?: string; challenge?: string; recovery?: string[] };
 
 export function Account() {
@@ -29,7 +29,7 @@ export function Account() {
 		));
 	const columns: Column<Factor>[] = [
 		{ head: t("kind"), cell: (f) => <b>{word(f.type)}</b>, sort: (f) => f.type },
-		{ head: t("description"), cell: (f) => f.description },
+		{ head: t("description"), cell: (f) => (f.remaining === undefined ? f.description : t("keysLeft", f.remaining)) },
 		{ head: t("created"), cell: (f) => moment(f.created), sort: (f) => f.created, room: 1 },
 		actionColumn(
 			(f) => f.description || word(f.type),
@@ -116,7 +116,15 @@ function Own({ title, fields, send, code, text, bad, then, close }: Props) {
 	const { busy, failure, attempt } = useAttempt(close);
 	return (
 		<Dialog title={title} close={close}>
-			<DialogForm verb={t(bad ? "remove" : "save")} bad={bad} busy={busy} failure={failure} send={() => attempt(() => send(typed).then(then))} close={close}>
+			<DialogForm
+				verb={t(bad ? "remove" : "save")}
+				bad={bad}
+				busy={busy}
+				failure={failure}
+				fields={fields.map((f) => f.name)}
+				send={() => attempt(() => send(typed).then(then))}
+				close={close}
+			>
 				{text && <p>{text}</p>}
 				{code && (
 					<>
@@ -126,7 +134,7 @@ function Own({ title, fields, send, code, text, bad, then, close }: Props) {
 					</>
 				)}
 				{fields.map((f) => (
-					<label class="field" key={f.name}>
+					<label class={failure?.errors[f.name] ? "field wrong" : "field"} key={f.name}>
 						{t(f.label)}
 						<input
 							name={f.name}
@@ -136,6 +144,7 @@ function Own({ title, fields, send, code, text, bad, then, close }: Props) {
 							value={typed[f.name] ?? ""}
 							onInput={(e) => setTyped({ ...typed, [f.name]: e.currentTarget.value })}
 						/>
+						{failure?.errors[f.name] && <small role="alert">{failure.errors[f.name]}</small>}
 					</label>
 				))}
 			</DialogForm>

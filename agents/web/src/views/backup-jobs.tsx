@@ -1,13 +1,13 @@
 // Backups that are made by themselves, and the guests that none of them has.
 
-import { useLayoutEffect } from "preact/hooks";
+import { useLayoutEffect, useRef } from "preact/hooks";
 import { ask, fill, type Result } from "../api";
 import { choice, listOf, named, storagesFor } from "../parts/choices";
 import { textOf } from "../parts/codec";
 import { Radios } from "../parts/controls";
 import { isOn } from "../parts/field";
 import { type Editor, type Form, openForm, Part, Setting, Settings, type Typed, usePlaced } from "../parts/form";
-import { jobCells, jobName } from "../parts/job";
+import { jobCells, jobName, obstacleOf } from "../parts/job";
 import { once, useLoad } from "../parts/load";
 import { showText } from "../parts/log";
 import { Register, type Row } from "../parts/register";
@@ -16,14 +16,16 @@ import { NextRuns } from "../parts/schedule";
 import { useStatus } from "../parts/status";
 import { sure } from "../parts/task";
 import { may } from "../rights";
-import { guestOf, onlineNodes, snapshot } from "../store";
+import { guestOf, namesOf, onlineNodes, snapshot } from "../store";
 import { labelOf, t } from "../texts";
 
 /** Has the nodes run a job now. Its last run then shows how that goes. */
 async function runJob(job: Row) {
 	const guests = (await included(job)).filter((g) => !job.node || guestOf(g.id)?.node === job.node);
 	const text = `${t("sureJob", guests.length)} ${isOn(job.remove ?? 1) ? t("jobPrunes") : ""}`;
-	sure({ to: jobName(job), name: t("runNow"), text, mild: true, call: ["POST", fill("/etcpve/backup-jobs/{id}/run", job)] });
+	const skipped = guests.flatMap((g) => guestOf(g.id) ?? []).filter((g) => g.unreachable);
+	const consequences = skipped.length > 0 && <p class="alert warn">{t("jobSkips", namesOf(skipped))}</p>;
+	sure({ to: jobName(job), name: t("runNow"), text, consequences, mild: true, call: ["POST", fill("/etcpve/backup-jobs/{id}/run", job)] });
 }
 
 type Included = { id: number; name?: string; children?: { name: string; included: number; reason: string }[] };
@@ -61,7 +63,13 @@ function Covered({ job }: { job: Row }) {
 function JobFields({ values, before, set }: Editor) {
 	const saved = useLoad<Coverage>(before.id ? coveragePath(before) : "", {}, once).data;
 	const selection = values.selection ?? (saved && selections[saved.selection ?? ""]) ?? "";
-	const select = (now: string) => set({ selection: now, all: now === "all" || now === "except" ? "1" : "", pool: "", vmid: "", exclude: "" });
+	// The other choices keep what was entered for them, for a return.
+	const entered = useRef<Typed>({}).current;
+	const select = (now: string) => {
+		for (const key of ["pool", "vmid", "exclude"]) if (selections[key] === selection) entered[key] = values[key] ?? "";
+		const restored = (key: string) => (selections[key] === now ? (entered[key] ?? "") : "");
+		set({ selection: now, all: now === "all" || now === "except" ? "1" : "", pool: restored("pool"), vmid: restored("vmid"), exclude: restored("exclude") });
+	};
 	const storages = storagesFor(snapshot().resources ?? [], { node: values.node, content: "backup" });
 	usePlaced("all", "pool", "vmid", "exclude", "dow", "starttime");
 	useLayoutEffect(() => void (!before.id && set({ storage: storages[0]?.value ?? "" })), []);
@@ -122,6 +130,7 @@ export const addJob = () => openForm({ title: t("addBackupJob"), method: "POST /
 
 export function BackupJobs() {
 	const facts = useStatus("jobs.cfg")?.facts;
+	const isOneBlocked = useLoad<Row[]>("/cluster/backup").data?.some((job) => obstacleOf(job, facts));
 	return (
 		<>
 			<Register
@@ -133,7 +142,7 @@ export function BackupJobs() {
 				file="jobs.cfg"
 				id="id"
 				needs="Sys.Modify"
-				columns={["comment", "vmid", "result", "schedule", "storage", "next-run"]}
+				columns={["comment", "result", "vmid", "schedule", "storage", "next-run"]}
 				cells={{ ...jobCells(facts), vmid: (job) => <Covered job={job} /> }}
 				form={jobForm()}
 				add={newJob}
@@ -141,7 +150,7 @@ export function BackupJobs() {
 			/>
 			<Register
 				name="notBackedUp"
-				none="allCovered"
+				none={isOneBlocked ? "coveredByBlockedJob" : "allCovered"}
 				at="/cluster/backup-info/not-backed-up"
 				id="vmid"
 				columns={["vmid", "name", "type"]}

@@ -4,13 +4,13 @@ import { ask, at, explain, fill } from "../api";
 import { Buttons, type Offers } from "../parts/actions";
 import { choice } from "../parts/choices";
 import { textOf } from "../parts/codec";
-import { confirm } from "../parts/dialog";
+import { confirm, Proof } from "../parts/dialog";
 import { openForm, Part, Setting } from "../parts/form";
 import { once, useLoad } from "../parts/load";
 import { Register } from "../parts/register";
 import { begun, run } from "../parts/task";
-import { may } from "../rights";
-import { onlineNodes } from "../store";
+import { isRoot, may } from "../rights";
+import { onlineNodes, snapshot } from "../store";
 import { inSentence, type Text, t, valueName } from "../texts";
 
 export type Daemon = { name: string; host?: string; state?: string; quorum?: number; fs_name?: string };
@@ -133,12 +133,49 @@ const restartAll = () =>
 		verb: t("restart"),
 	});
 
+export const installCeph = () =>
+	openForm({
+		title: t("cephInstall"),
+		method: "POST /etcpve/nodes/{node}/ceph/install",
+		text: t("cephInstallHelp"),
+		fields: ["node"],
+		choices: { node: onlineNodes().map((node) => choice(node)) },
+		begin: { node: onlineNodes()[0] ?? "" },
+		verb: t("install"),
+		brief: true,
+	});
+
+/** A node that has left the cluster is in no list of nodes, so its name can be typed. */
+function removeDeadNode() {
+	const offline = snapshot().resources?.filter((r) => r.type === "node" && r.unreachable) ?? [];
+	return openForm({
+		title: t("removeDeadNode"),
+		method: "DELETE /etcpve/ceph/nodes/{name}",
+		text: t("sureRemoveDeadNode"),
+		body: ({ values }) => (
+			<>
+				<Setting name="name" label={t("node")} help="" typable choices={offline.map((n) => choice(n.node))} />
+				{values.name && <Proof key={values.name} of={values.name} />}
+			</>
+		),
+		verb: t("remove"),
+		brief: true,
+		bad: true,
+	});
+}
+
 export const Daemons = () => (
 	<>
 		<DaemonList service="mon" />
 		<DaemonList service="mgr" />
 		<div class="bar">
-			<Buttons of={[may("Sys.Modify") && { name: t("rollingRestart"), act: restartAll }]} />
+			<Buttons
+				of={[
+					may("Sys.Modify") && { name: t("rollingRestart"), act: restartAll },
+					isRoot() && { name: t("cephInstall"), act: installCeph },
+					isRoot() && { name: t("removeDeadNode"), act: removeDeadNode },
+				]}
+			/>
 		</div>
 	</>
 );

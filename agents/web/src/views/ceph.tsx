@@ -2,6 +2,7 @@
 
 import { at, fill, type Refusal } from "../api";
 import { bytes, percent, span } from "../numbers";
+import { Buttons } from "../parts/actions";
 import { choice } from "../parts/choices";
 import { textOf } from "../parts/codec";
 import { Failure } from "../parts/dialog";
@@ -14,15 +15,15 @@ import { Sections } from "../parts/sections";
 import { Meter } from "../parts/state";
 import { Complaints, useStatus } from "../parts/status";
 import { Step } from "../parts/step";
-import { sure } from "../parts/task";
+import { run, sure } from "../parts/task";
 import { isRoot, may } from "../rights";
 import { onlineNodes } from "../store";
 import { t, valueName } from "../texts";
-import { addDaemon, anyNode, type Daemon, Daemons } from "./ceph-daemons";
+import { addDaemon, anyNode, type Daemon, Daemons, installCeph } from "./ceph-daemons";
 import { addOSD, OSDs } from "./ceph-osds";
 import { addPool, CephPools, FileSystems, isOwnPool } from "./ceph-pools";
 
-type Check = { severity: string; summary: { message: string }; detail?: { message: string }[] };
+type Check = { severity: string; muted?: boolean; summary: { message: string }; detail?: { message: string }[] };
 
 /** The parts of the answer of "ceph status" that are shown. Rates are missing at rest. */
 export type Status = {
@@ -66,7 +67,13 @@ function Setup({ failure, monitors = [], osds = 0, pools = [] }: Progress) {
 	const changes = may("Sys.Modify");
 	return (
 		<div class="stack">
-			<Step number={1} name="cephInstall" done={isInstalled} text={t("cephInstallHelp")} offers={[]} />
+			<Step
+				number={1}
+				name="cephInstall"
+				done={isInstalled}
+				text={t("cephInstallHelp")}
+				offers={[isRoot() && { name: t("install"), main: !isInstalled, act: installCeph }]}
+			/>
 			<Step
 				number={2}
 				name="cephConfigure"
@@ -99,16 +106,23 @@ function Setup({ failure, monitors = [], osds = 0, pools = [] }: Progress) {
 	);
 }
 
+/** Mutes a health check until it clears or gets worse, or counts it again. */
+function muting(code: string, value: boolean) {
+	const name = t(value ? "mute" : "unmute");
+	return { name, act: () => run(`${code}: ${name}`, "PUT", fill("/cluster/ceph/health-mute/{code}", { code }), { value }) };
+}
+
 function Health({ health }: Status) {
 	return (
 		<section class="card across">
 			<h2 class={`state ${severityColours[health.status] ?? "warn"}`}>{valueName("ceph.health", health.status)}</h2>
-			{Object.entries(health.checks).map(([name, { severity, summary, detail = [] }]) => (
+			{Object.entries(health.checks).map(([name, { severity, muted, summary, detail = [] }]) => (
 				<details key={name}>
 					<summary>
-						<span class={`state ${severityColours[severity]}`}>{summary.message}</span>
+						<span class={`state ${muted ? "" : severityColours[severity]}`}>{muted ? `${summary.message} (${t("silenced")})` : summary.message}</span>
 					</summary>
 					<Output text={[name, ...detail.map((line) => line.message)].join("\n")} />
+					<Buttons of={[may("Sys.Modify") && muting(name, !muted)]} about={name} />
 				</details>
 			))}
 		</section>

@@ -104,6 +104,15 @@ export function Certificates({ of: n }: { of: Resource }) {
 			text: t("sureRemoveCertificate", n.node),
 			call: ["DELETE", fill(`${base}/custom`, n), { restart: 1 }],
 		});
+	const revoke = () =>
+		sure({
+			to: `${n.node}: pveproxy-ssl.pem`,
+			name: t("revoke"),
+			text: t("sureRevokeCertificate", n.node),
+			proof: n.node,
+			call: ["DELETE", fill(`${base}/acme/certificate`, n)],
+		});
+	const hasDomains = domains.length > 1 || !!config.acme;
 	const order = () =>
 		sure({
 			to: n.node,
@@ -134,6 +143,7 @@ export function Certificates({ of: n }: { of: Resource }) {
 							),
 					},
 					changes && c.filename === "pveproxy-ssl.pem" && { name: t("remove"), act: remove },
+					changes && c.filename === "pveproxy-ssl.pem" && hasDomains && { name: t("revoke"), act: revoke },
 				]}
 			/>
 			<Sheet
@@ -143,7 +153,7 @@ export function Certificates({ of: n }: { of: Resource }) {
 				needs="Sys.Modify"
 				fields={["acme", ...domains]}
 				form={{ brief: true, labels: Object.fromEntries(domains.map((key, i) => [key, `${labelOf("domain")} ${i + 1}`])) }}
-				buttons={[changes && { name: t("orderCertificate"), off: domains.length < 2 && !config.acme, act: order }]}
+				buttons={[changes && { name: t("orderCertificate"), off: !hasDomains, act: order }]}
 			/>
 		</>
 	);

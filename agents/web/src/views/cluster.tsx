@@ -10,7 +10,7 @@ import { Section } from "../parts/register";
 import { Meter } from "../parts/state";
 import { levelOf, type Problem, useProblems } from "../problems";
 import { link, routeOf } from "../router";
-import { guestPath, isGuest, nameOf, type Resource, useStore } from "../store";
+import { guestPath, isGuest, nameOf, type Resource, stateOf, useStore } from "../store";
 import { type Text, t } from "../texts";
 import { NodeTable } from "./nodes";
 import { ToDo } from "./to-do";
@@ -130,7 +130,7 @@ function Trend({ of, label }: { of: number[]; label: string }) {
 }
 
 function Tile({ name, view, of, state }: { name: Text; view: string; of: Resource[]; state: Text }) {
-	const count = of.filter((r) => r.status === state).length;
+	const count = of.filter((r) => stateOf(r) === state).length;
 	return (
 		<a class="card" href={link(view)}>
 			<h2>{t(name)}</h2>

@@ -20,11 +20,14 @@ import { t, valueName } from "../texts";
 type Entry = { kind: string; path: string; reason: string };
 type Drift = { entries: Entry[]; git?: Fact[] };
 
+/** The kinds of drift, the most urgent first. */
+const urgency = ["failed", "running", "unknown", "changed", "pending", "paused", "warning", "removed", "added"];
+
 const columns: Column<Entry>[] = [
 	{
 		head: t("state"),
 		cell: (e) => <span class={`state ${/^(failed|running)$/.test(e.kind) ? "bad" : "warn"}`}>{valueName("drift", e.kind)}</span>,
-		sort: (e) => e.kind,
+		sort: (e) => urgency.indexOf(e.kind),
 	},
 	{
 		head: t("file"),
@@ -119,6 +122,7 @@ export function Git() {
 						{t("noRepository")} <a href={link("manual", "etcpve-gitops.7")}>{t("manual")}</a>
 					</p>
 				)}
+				{!isRoot() && <p class="quiet">{t("gitIsForRoot")}</p>}
 				{data?.git && (
 					<Facts
 						of={{

@@ -1,14 +1,14 @@
 // The backups of a guest on all nodes, and the actions on a backup wherever it is listed.
 
 import { ask, at, fill } from "../api";
-import { isCD, isCloudInit, isDrive, notBackedUp, type Settings } from "../drives";
+import { type Settings as Config, isCD, isCloudInit, isDrive, notBackedUp } from "../drives";
 import { backUp } from "../guest-backup";
 import { bytes, moment } from "../numbers";
 import { actionColumn, type Offers } from "../parts/actions";
 import { BackupFiles } from "../parts/backup-files";
-import { storagesFor } from "../parts/choices";
-import { show } from "../parts/dialog";
-import { openForm } from "../parts/form";
+import { choice, storagesFor } from "../parts/choices";
+import { Obstacle, show } from "../parts/dialog";
+import { openForm, Part, Setting, Settings } from "../parts/form";
 import { once, useLoad, useResult } from "../parts/load";
 import { showText } from "../parts/log";
 import { Section } from "../parts/register";
@@ -24,35 +24,46 @@ import { verifyOffer } from "./datastore";
 async function restore(node: string, b: Volume, over?: Resource) {
 	const kind = b.subtype ?? (/vzdump-lxc-|backup\/ct\//.test(b.volid) ? "lxc" : "qemu");
 	const source = kind === "lxc" ? { ostemplate: b.volid, restore: 1 } : { archive: b.volid };
-	const storages = storagesFor(snapshot().resources ?? [], { node, content: diskContent(kind) });
+	const storagesOn = (target = node) => storagesFor(snapshot().resources ?? [], { node: target, content: diskContent(kind) });
+	const readers = snapshot().resources?.filter((s) => s.storage === b.volid.split(":")[0] && !s.unreachable && (s.shared || s.node === node)) ?? [];
 	// Without a storage, each volume of a container goes where the one is that it replaces. A new container would go to "local".
 	const needsStorage = kind === "lxc" && !over;
-	const storage = needsStorage ? (storages[0]?.value ?? "") : "";
+	const storageOn = (target: string) => (needsStorage ? (storagesOn(target)[0]?.value ?? "") : "");
+	const asBefore = needsStorage ? [] : [{ value: "", text: t(kind === "lxc" ? "sameStorage" : "asInBackup") }];
+	const storage = storageOn(node);
 	await openForm({
-		choices: { storage: needsStorage ? storages : [{ value: "", text: t(kind === "lxc" ? "sameStorage" : "asInBackup") }, ...storages] },
-		rules: { storage: { optional: Number(!needsStorage) } },
 		title: `${over ? nameOf(over) : b.volid}: ${t("restore")}`,
 		method: `POST /nodes/{node}/${kind}`,
-		of: { node },
+		of: over || readers.length < 2 ? { node } : {},
 		content: diskContent(kind),
 		text: over && t("sureRestoreOver", nameOf(over), moment(b.ctime)),
 		extra: (values) => (
 			<>
+				{over && isUp(over) && <Obstacle>{t("stopBeforeRestore", nameOf(over))}</Obstacle>}
 				{over && !!b.former && <p class="alert bad">{t("restoresFormer", over.vmid ?? "", nameOf(over))}</p>}
 				{over?.type === "qemu" && <DetachedDisks of={over} backup={b.volid} />}
 				{kind === "lxc" && <ContainerVolumes node={node} backup={b.volid} storage={values.storage ?? ""} />}
 			</>
 		),
-		fields: ["vmid", "storage", "unique", "start", "live-restore", ...(over ? ["allow-identity-mismatch"] : [])],
+		body: ({ values, set }) => (
+			<Part>
+				{!over && <Setting name="vmid" />}
+				{!over && readers.length > 1 && (
+					<Setting name="node" choices={readers.map((s) => choice(s.node))} set={(target) => set({ node: target, storage: storageOn(target) })} />
+				)}
+				<Setting name="storage" required={needsStorage} choices={[...asBefore, ...storagesOn(values.node)]} />
+				<Settings names={`unique start live-restore${over ? " allow-identity-mismatch" : ""}`} />
+			</Part>
+		),
 		fixed: over ? { ...source, vmid: over.vmid, force: 1 } : source,
-		begin: over ? { storage } : { storage, vmid: String(await ask("GET", "/cluster/nextid")), unique: "1" },
+		begin: over ? { storage } : { node, storage, vmid: String(await ask("GET", "/cluster/nextid")), unique: "1" },
 		verb: t("restore"),
 		bad: !!over,
 	});
 }
 
 /** The guest's settings in a backup; undefined until they are read. */
-function useBackedUpSettings(node: string, backup: string): Settings | undefined {
+function useBackedUpSettings(node: string, backup: string): Config | undefined {
 	const text = useLoad<string>(at`/nodes/${node}/vzdump/extractconfig`, { volume: backup }, once).data;
 	return text && Object.fromEntries(text.split("\n").map((line) => line.split(/: (.*)/)));
 }
@@ -60,7 +71,7 @@ function useBackedUpSettings(node: string, backup: string): Settings | undefined
 /** The disks of a VM that a backup has no data for. */
 function DetachedDisks({ of: g, backup }: { of: Resource; backup: string }) {
 	const saved = useBackedUpSettings(g.node, backup);
-	const now = useLoad<Settings>(`${guestPath(g)}/config`).data ?? {};
+	const now = useLoad<Config>(`${guestPath(g)}/config`).data ?? {};
 	const disks = Object.keys(now).filter((key) => isDrive(key) && !isCD(now[key]) && !isCloudInit(now[key]));
 	const lacking = saved ? disks.filter((key) => !saved[key] || notBackedUp(saved).includes(key)) : [];
 	return lacking.length > 0 ? <p class="alert warn">{t("areDetached", lacking.join(", "))}</p> : null;
@@ -91,10 +102,11 @@ const testRestore = (node: string, volume: string) =>
 	});
 
 /** The actions on a volume; a backup has more than others. Only a guest's own node can restore over it. */
-export function volumeOffers(node: string, v: Volume, guest?: Resource): Offers {
+export function volumeOffers(node: string, v: Volume, guest?: Resource, storage?: Resource): Offers {
 	const path = "/nodes/{node}/storage/{storage}/content/{volume...}";
 	const of = { node, storage: v.volid.split(":")[0], volume: v.volid };
-	const remove = {
+	const mayRemove = may(v.content === "backup" ? "Datastore.Allocate Datastore.AllocateSpace" : "Datastore.Allocate", storage);
+	const remove = mayRemove && {
 		name: t("remove"),
 		off: !!v.protected,
 		act: async () => {
@@ -106,7 +118,7 @@ export function volumeOffers(node: string, v: Volume, guest?: Resource): Offers 
 	};
 	if (v.content !== "backup") return [remove];
 	return [
-		guest?.node === node && { name: t("restore"), off: isUp(guest), act: () => restore(node, v, guest) },
+		guest?.node === node && { name: t("restore"), act: () => restore(node, v, guest) },
 		may("VM.Allocate") && { name: t(guest ? "restoreAsNew" : "restore"), act: () => restore(node, v) },
 		{ name: t("files"), act: () => show((close) => <BackupFiles node={node} volume={v.volid} close={close} />) },
 		{ name: t("configuration"), act: async () => showText(v.volid, await ask("GET", at`/nodes/${node}/vzdump/extractconfig`, { volume: v.volid })) },
@@ -122,7 +134,6 @@ export function volumeOffers(node: string, v: Volume, guest?: Resource): Offers 
 
 /** What there is to know about backups besides their time and size. */
 export const backupColumns: Column<Volume>[] = [
-	{ head: labelOf("protected"), cell: (b) => b.content === "backup" && t(b.protected ? "yes" : "no"), sort: (b) => b.protected, room: 2 },
 	{
 		head: t("verified"),
 		cell: (b) =>
@@ -134,7 +145,16 @@ export const backupColumns: Column<Volume>[] = [
 		sort: (b) => b.verification?.state,
 		room: 2,
 	},
-	{ head: t("notes"), cell: (b) => b.notes, room: 1 },
+	{
+		head: t("notes"),
+		cell: (b) => (
+			<>
+				{!!b.protected && <b>{labelOf("protected")}</b>} {b.notes}
+			</>
+		),
+		sort: (b) => `${b.protected ?? 0} ${b.notes ?? ""}`,
+		room: 1,
+	},
 ];
 
 export function GuestBackups({ of: g }: { of: Resource }) {

@@ -21,6 +21,7 @@ import { may } from "../rights";
 import { link } from "../router";
 import { isGuest, isUp, nameOf, type Resource, serviceID, snapshot, useStore } from "../store";
 import { type Text, t, valueName } from "../texts";
+import { Failovers } from "./failovers";
 
 const guestOf = (sid: unknown) => snapshot().resources?.find((r) => isGuest(r) && serviceID(r) === sid);
 
@@ -172,10 +173,14 @@ function Fencing({ parts, isCurrent }: { parts: Typed[]; isCurrent: boolean }) {
 	const watchdogOf = (lrm: Typed) => watchdogStates[reportOf(lrm)] ?? "unknown";
 	const columns: Column<Typed>[] = [
 		{ head: t("node"), cell: (lrm) => <b>{lrm.node}</b>, sort: (lrm) => lrm.node },
-		{ head: t("state"), cell: (lrm) => <State of={isCurrent ? nodes?.[lrm.node ?? ""] : "unknown"} />, sort: (lrm) => nodes?.[lrm.node ?? ""] },
+		{ head: t("state"), cell: (lrm) => <State of={isCurrent ? haState(nodes?.[lrm.node ?? ""]) : "unknown"} />, sort: (lrm) => nodes?.[lrm.node ?? ""] },
 		{ head: t("watchdog"), cell: (lrm) => t(watchdogOf(lrm)) },
 		{ head: t("guests"), cell: (lrm) => parts.filter((s) => s.type === "service" && s.node === lrm.node).length, number: true, room: 1 },
-		{ head: t("lastReport"), cell: (lrm) => `${reportOf(lrm).replaceAll("_", " ")}${lrm.timestamp ? `, ${ago(Number(lrm.timestamp))}` : ""}`, room: 1 },
+		{
+			head: t("lastReport"),
+			cell: (lrm) => [valueName("lrm", reportOf(lrm)).replaceAll("_", " "), lrm.timestamp && ago(Number(lrm.timestamp))].filter(Boolean).join(", "),
+			room: 1,
+		},
 	];
 	const rows = parts.filter((part) => part.type === "lrm");
 	return rows.length === 0 ? null : (
@@ -209,6 +214,12 @@ export function HA() {
 	const essential = useQuorum().data?.essential?.find((node) => ofType("service").some((s) => s.node === node));
 	const hasQuorum = ofType("quorum").every((part) => Number(part.quorate) === 1);
 	const isCurrent = hasQuorum && !isSilent(master);
+	// For a minute after its node has failed, the manager still calls a guest started.
+	const stateOfService = (r: Row) => {
+		const state = haState(service(r)?.state);
+		const isDoubtful = guestOf(r.sid)?.unreachable && (!isCurrent || /^(started|stopped)$/.test(state));
+		return !hasQuorum || isDoubtful ? "unknown" : state;
+	};
 	const headlines: [holds: unknown, colour: string, text: Text][] = [
 		[disarmed, "warn", "haDisarmed"],
 		[ofType("service").length === 0, "", "haIdle"],
@@ -236,6 +247,7 @@ export function HA() {
 				name="guests"
 				noun="haGuest"
 				removal="sureUnmanage"
+				removed={(r) => ({ kind: "ha-resource", id: textOf(r.sid).slice(3) })}
 				describe={(r) => guestName(r.sid)}
 				at="/cluster/ha/resources"
 				file="ha/resources.cfg"
@@ -244,10 +256,10 @@ export function HA() {
 				columns={["sid", "status", "node", "state", "why", "comment"]}
 				cells={{
 					sid: (r) => <a href={link("guest", textOf(r.sid).slice(3))}>{guestName(r.sid)}</a>,
-					status: (r) => <State of={!hasQuorum || (guestOf(textOf(r.sid).slice(3))?.unreachable && !isCurrent) ? "unknown" : haState(service(r)?.state)} />,
+					status: (r) => <State of={stateOfService(r)} />,
 					node: (r) => service(r)?.node,
 					state: (r) => valueName("ha.state", textOf(r.state ?? "started").replace("enabled", "started")),
-					why: (r) => reasons[textOf(r.sid)],
+					why: (r) => reasons[textOf(r.sid)]?.replace(/;?\s*not [^:;]+: it runs on \S+ already/g, ""),
 				}}
 				form={{ ...resourceForm, labels: { state: t("requestedState"), why: t("whyThere") } }}
 			/>
@@ -272,6 +284,7 @@ export function HA() {
 				form={{ body: (editor) => <RuleFields {...editor} />, brief: true, wide: true, labels: { nodes: t("placement") } }}
 				add={{ begin: { type: "node-affinity", affinity: "positive" } }}
 			/>
+			<Failovers />
 		</>
 	);
 }

@@ -16,8 +16,12 @@ type Realm = Item<"/access/domains"> & { realm: string };
 /** Where the user wanted to go, while a provider has them. */
 const wanted = "wanted";
 
+/** Where the page keeps why the node could not end the last session, for the login after it. */
+export const logoutFailure = "logoutFailure";
+
 /** Lets a user in. What another user has left in the page goes. */
 function admit(user: Session) {
+	sessionStorage.removeItem(logoutFailure);
 	const before = snapshot().session;
 	if (before && before.username !== user.username) location.reload();
 	else put({ session: user, expired: false, actions: snapshot().actions + 1 });
@@ -62,6 +66,7 @@ export function Login() {
 	const [consent, setConsent] = useState("");
 	const { busy, failure, attempt } = useAttempt();
 	const loading = useAttempt();
+	const unended = sessionStorage.getItem(logoutFailure);
 	const load = () =>
 		loading.attempt(async () => {
 			const hasConsented = returns || known; // earlier in this visit
@@ -98,6 +103,7 @@ export function Login() {
 				<Brand />
 			</h1>
 			{known && <p class="alert warn">{t("sessionEnded")}</p>}
+			{unended && <p class="alert warn">{t("logoutIncomplete", unended)}</p>}
 			{!away && (
 				<>
 					<label class="field">

@@ -7,6 +7,7 @@ import { Section } from "../parts/register";
 import { Step } from "../parts/step";
 import { type Column, Table } from "../parts/table";
 import { sure } from "../parts/task";
+import { isRoot } from "../rights";
 import { guestName, isGuest, isUp, nameOf, type Resource, useStore } from "../store";
 import { type Text, t, valueName } from "../texts";
 import { useUpgrade } from "./node-system";
@@ -31,7 +32,7 @@ export function NodeMaintenance({ of: n }: { of: Resource }) {
 		off,
 		act: () => sure({ to: n.node ?? "", name: t(name), text: textFor(text), call: [verb, drain, { node: n.node, leave }], mild: true }),
 	});
-	const sentences = (...parts: (string | false | undefined)[]) => parts.filter(Boolean).join(" ");
+	const sentences = (...parts: (string | false | undefined)[]) => parts.filter(Boolean).join(" · ");
 	const isLeaving = state === "draining" || state === "drained";
 	const columns: Column<Move>[] = [
 		{ head: t("guest"), cell: (m) => guests.filter((g) => g.vmid === m.vmid).map(nameOf)[0] ?? m.vmid },
@@ -52,14 +53,14 @@ export function NodeMaintenance({ of: n }: { of: Resource }) {
 				number={2}
 				name="upgrade"
 				done={updates?.length === 0}
-				text={`${t("updatesAvailable")}: ${updates?.length ?? t("unknown")}`}
+				text={sentences(`${t("updatesAvailable")}: ${updates?.length ?? t("unknown")}`, !isRoot() && t("upgradeIsForRoot"))}
 				offers={[useUpgrade(n)]}
 			/>
 			<Step number={3} name="reboot" text={`${t("uptime")}: ${span(n.uptime)}`} offers={[powerOffer(n, "reboot")]} />
 			<Step
 				number={4}
 				name="bringBack"
-				text={sentences(`${t("drainState")}: ${valueName("drain", state)}.`, !isLeaving && progress?.message)}
+				text={sentences(`${t("drainState")}: ${valueName("drain", state)}`, !isLeaving && progress?.message)}
 				offers={[offer("undrainNode", "sureUndrain", "DELETE", state === "no"), state !== "no" && offer("leaveThere", "sureLeaveThere", "DELETE", false, 1)]}
 			/>
 			<Section name="drainPlan">

@@ -1,7 +1,8 @@
 // The interfaces of a node. Changes wait, are applied all at once, and are rolled back unless they are confirmed.
 
 import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
-import { ask, at, beside, fill } from "../api";
+import { at, beside, explain, fill, type Result } from "../api";
+import { byInterface, newAddresses } from "../interface-diff";
 import { moment } from "../numbers";
 import { Buttons } from "../parts/actions";
 import { choice, listOf, named } from "../parts/choices";
@@ -16,7 +17,8 @@ import { Register, type Row } from "../parts/register";
 import { Complaints } from "../parts/status";
 import { sure } from "../parts/task";
 import { may } from "../rights";
-import { guestOf, namesOf, type Resource, useStore } from "../store";
+import { link } from "../router";
+import { guestName, type Resource, useStore } from "../store";
 import { type Text, t, valueName } from "../texts";
 
 /** For each type that can be created: the beginning of its names, the key with its ports, and its own settings. */
@@ -97,42 +99,17 @@ function InterfaceFields({ node, values, before, set }: Editor & { node: string 
 	);
 }
 
-/** The changed lines of a unified diff, each group after the interface that it belongs to. Comments of the file are left out. */
-function byInterface(diff: string): string[] {
-	const lines: string[] = [];
-	let [current, named] = ["", ""];
-	for (const line of diff.split("\n").slice(2)) {
-		current = line.startsWith("@@") ? "" : (/^.(?:auto|iface|allow-\w+) (\S+)/.exec(line)?.[1] ?? current);
-		if (!/^[-+]\s*\S/.test(line) || (!current && /^.#/.test(line))) continue;
-		if (current !== named) lines.push(current ? `${current}:` : "…");
-		named = current;
-		lines.push(line);
-	}
-	return lines;
+/** The zones and guests that lose their bridge by the pending changes or by one removal, and the mistakes that the node suspects. */
+function Consequences({ of: n, remove }: { of: Resource; remove?: string }) {
+	const { data, failure } = useLoad<Result<"/etcpve/nodes/*/network/consequences">>(fill("/etcpve/nodes/{node}/network/consequences", n), { remove });
+	if (!data) return failure ? <p class="alert warn">{t("dependantsUnknown", explain(failure))}</p> : <p class="quiet">{t("checking")}</p>;
+	const { zones = [], guests = [], warnings = [] } = data;
+	const losses = [zones.length > 0 && t("zonesLoseBridge", zones.join(", ")), guests.length > 0 && t("loseTheirBridge", guests.map(guestName).join(", "))];
+	return <Complaints of={[...losses.filter((text) => text !== false), ...warnings].map((reason) => ({ reason }))} mild />;
 }
 
-/** The addresses that a diff puts in the place of others. */
-function newAddresses(diff: string): string[] {
-	const found = (sign: string) => [...diff.matchAll(/^([-+])\s*address\s+([\da-f.:]+)/gim)].filter((m) => m[1] === sign).map((m) => m[2] ?? "");
-	const [removed, added] = [found("-"), found("+")];
-	const losesOne = removed.some((address) => !added.includes(address)) || /^-iface .* dhcp/m.test(diff);
-	return losesOne ? added.filter((address) => !removed.includes(address)) : [];
-}
-
-/** The interfaces that a diff removes. */
-function removedInterfaces(diff: string): string[] {
-	const found = (sign: string) => [...diff.matchAll(/^([-+ ])iface (\S+)/gm)].filter((m) => sign.includes(m[1] ?? "")).map((m) => m[2] ?? "");
-	return [...new Set(found("-"))].filter((name) => !found("+ ").includes(name));
-}
-
-/** A sentence that names the guests of a node which lose one of some bridges; "" if there is none. */
-async function cutOff(node: string, bridges: string[]): Promise<string> {
-	if (bridges.length === 0) return "";
-	const cards = await ask<{ vmid: number; bridges: string[] }[]>("GET", "/etcpve/addresses");
-	const guests = cards.filter((c) => c.bridges.some((name) => bridges.includes(name))).flatMap((c) => guestOf(c.vmid) ?? []);
-	const own = guests.filter((g) => g.node === node);
-	return own.length > 0 ? t("loseTheirBridge", namesOf(own)) : "";
-}
+const discard = (n: Resource) =>
+	sure({ to: `${n.node}: ${t("network")}`, name: t("discard"), text: t("sureDiscardNetwork", n.node), call: ["DELETE", fill("/nodes/{node}/network", n)] });
 
 type Trial = { state: string; timeout: number; remaining?: number; "waiting-for"?: string; reason?: string; time?: number; errors?: string };
 
@@ -143,7 +120,7 @@ type Applied = { time: number; addresses: string[] };
 const silence = 5;
 
 /** What has become of the last change: being tested, rolled back, or overtaken by an edit on the node itself. */
-function NetworkState({ of: n, applied }: { of: Resource; applied?: Applied }) {
+function NetworkState({ of: n, applied, isStaged }: { of: Resource; applied?: Applied; isStaged: boolean }) {
 	const path = fill("/etcpve/nodes/{node}/network", n);
 	const { data } = useLoad<Trial>(path, {}, 2);
 	const answered = useMemo(() => Date.now() / 1000, [data]);
@@ -162,8 +139,12 @@ function NetworkState({ of: n, applied }: { of: Resource; applied?: Applied }) {
 			{text}
 			<span class="buttons">
 				<Buttons
-					of={[may("Sys.Modify", n) && { name: t(name), act: () => sure({ to, name: t(name), text: t(about, n.node), call: ["POST", `${path}/${verb}`] }) }]}
+					of={[
+						may("Sys.Modify", n) && { name: t(name), act: () => sure({ to, name: t(name), text: t(about, n.node), call: ["POST", `${path}/${verb}`] }) },
+						may("Sys.Modify", n) && verb === "retry" && !isStaged && { name: t("discard"), act: () => discard(n) },
+					]}
 				/>
+				{verb === "retry" && !isStaged && <a href={link("file", "nodes", n.node, "interfaces")}>{t("history")}</a>}
 			</span>
 		</p>
 	);
@@ -209,30 +190,39 @@ export function NodeNetwork({ of: n }: { of: Resource }) {
 	const [applied, setApplied] = useState<Applied>();
 	const noteApplied = () => setApplied({ time: Date.now() / 1000, addresses: newAddresses(changes ?? "") });
 	useEffect(() => void beside(path, "changes").then(set, () => set(undefined)), [turn]);
-	const offer = (name: Text, verb: "PUT" | "DELETE", text: Text) =>
-		may("Sys.Modify", n) && {
-			name: t(name),
-			main: verb === "PUT",
-			act: async () => {
-				const losses = verb === "PUT" ? await cutOff(n.node, removedInterfaces(changes ?? "")) : "";
-				const done = verb === "PUT" ? noteApplied : undefined;
-				sure({ to: `${n.node}: ${t("network")}`, name: t(name), text: `${t(text, n.node)} ${losses}`, call: [verb, path], done });
-			},
-		};
-	const remove = async (row: Row) => {
+	const apply = () =>
+		sure({
+			to: `${n.node}: ${t("network")}`,
+			name: t("apply"),
+			text: t("sureNetwork", n.node),
+			consequences: <Consequences of={n} />,
+			call: ["PUT", path],
+			done: noteApplied,
+		});
+	const offers = [
+		{ name: t("apply"), main: true, act: apply },
+		{ name: t("discard"), act: () => discard(n) },
+	];
+	const remove = (row: Row) => {
 		const iface = textOf(row.iface);
-		const text = `${t("sureRemoveInterface", iface)} ${await cutOff(n.node, [iface])}`;
-		sure({ to: `${t("interface")} ${iface}`, name: t("remove"), text, call: ["DELETE", fill("/nodes/{node}/network/{iface}", { ...n, iface })] });
+		sure({
+			to: `${t("interface")} ${iface}`,
+			name: t("remove"),
+			text: t("sureRemoveInterface", iface),
+			consequences: <Consequences of={n} remove={iface} />,
+			call: ["DELETE", fill("/nodes/{node}/network/{iface}", { ...n, iface })],
+		});
 	};
 	return (
 		<section class="stack">
-			<NetworkState of={n} applied={applied} />
+			<NetworkState of={n} applied={applied} isStaged={!!changes} />
 			{changes && (
 				<section class="card">
 					<p>{t("staged")}</p>
 					<Diff lines={byInterface(changes)} />
+					<Consequences of={n} />
 					<div class="bar">
-						<Buttons of={[offer("apply", "PUT", "sureNetwork"), offer("discard", "DELETE", "sureDiscardNetwork")]} />
+						<Buttons of={may("Sys.Modify", n) ? offers : []} />
 					</div>
 				</section>
 			)}

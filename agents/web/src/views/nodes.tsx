@@ -18,13 +18,13 @@ import { type Column, Table } from "../parts/table";
 import { sure } from "../parts/task";
 import { isRoot, may } from "../rights";
 import { go } from "../router";
-import { isGuest, isUp, namesOf, type Resource, snapshot, subscribe, tell, useStore } from "../store";
+import { isGuest, isUp, namesOf, type Resource, snapshot, stateOf, subscribe, tell, useStore } from "../store";
 import { labelOf, type Text, t } from "../texts";
 import { Witness } from "./witness";
 
 const columns: Column<Resource>[] = [
 	{ head: t("name"), cell: (n) => <b>{n.node}</b>, sort: (n) => n.node },
-	{ head: t("state"), cell: (n) => <State of={n.status} />, sort: (n) => n.status },
+	{ head: t("state"), cell: (n) => <State of={stateOf(n)} />, sort: stateOf },
 	{ head: t("cpu"), cell: (n) => <Gauge text={percent(n.cpu)} part={n.cpu} />, sort: (n) => n.cpu, number: true },
 	{
 		head: t("memory"),
@@ -72,12 +72,18 @@ const reloadAfterLogin = () =>
 		() => snapshot().expired || location.reload(),
 	);
 
+function shutDownCluster() {
+	const name = snapshot().session?.clustername ?? t("datacenter");
+	sure({ to: name, name: t("shutDownCluster"), text: t("sureShutDownCluster"), proof: name, call: ["POST", "/etcpve/maintenance/shutdown"] });
+}
+
 export function Nodes() {
 	const parts = useLoad<Row[]>("/cluster/status").data;
 	const clustered = parts?.some((part) => part.type === "cluster");
 	const alone = clustered === false && isRoot();
 	const offers = [
 		clustered && { name: t("joinInformation"), act: joinInformation },
+		clustered && may("Sys.PowerMgmt") && { name: t("shutDownCluster"), act: shutDownCluster },
 		alone && {
 			name: t("createCluster"),
 			act: () =>

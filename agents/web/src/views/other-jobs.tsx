@@ -9,7 +9,7 @@ import { Retention } from "../parts/retention";
 import { NextRuns } from "../parts/schedule";
 import { useStatus } from "../parts/status";
 import { sure } from "../parts/task";
-import { may } from "../rights";
+import { isRoot, may } from "../rights";
 import { type Resource, snapshot } from "../store";
 import { labelOf, type Text, t } from "../texts";
 import { hasDatastore, ownsDatastore } from "./datastore";
@@ -25,6 +25,8 @@ type JobType = {
 	takes?: (storage: Resource) => boolean;
 	retention?: "prune-backups" | "prune-snapshots";
 	begin: Record<string, string>;
+	/** Only root changes and runs it. */
+	isForRoot?: boolean;
 };
 
 const types: JobType[] = [
@@ -36,6 +38,7 @@ const types: JobType[] = [
 		takes: hasDatastore,
 		retention: "prune-backups",
 		begin: { schedule: "01:30", "prune-backups": "keep-daily=30" },
+		isForRoot: true,
 	},
 	{ type: "pull", name: "pullJobs", noun: "pullJob", columns: ["from", "storage"], more: "vmid bwlimit", takes: hasDatastore, begin: { schedule: "05:00" } },
 	{
@@ -88,6 +91,8 @@ function JobFields({ of: job, editor: { values, before } }: { of: JobType; edito
 const runJob = (job: Row) =>
 	sure({ to: jobName(job), name: t("runNow"), text: t("sureRunJob"), mild: true, call: ["POST", "/etcpve/jobs/run", { id: textOf(job.id) }] });
 
+const mayChange = (job: JobType) => (job.isForRoot ? isRoot() : may("Sys.Modify"));
+
 export function OtherJobs() {
 	const facts = useStatus("jobs.cfg", 10)?.facts;
 	const register = (job: JobType) => (
@@ -100,15 +105,15 @@ export function OtherJobs() {
 			at={`/etcpve/jobs/${job.type}`}
 			file="jobs.cfg"
 			id="id"
-			needs="Sys.Modify"
-			columns={["comment", ...job.columns, "result", "schedule", "next-run"]}
+			columns={["comment", "result", ...job.columns, "schedule", "next-run"]}
 			cells={jobCells(facts)}
+			none={mayChange(job) || !job.isForRoot ? undefined : "clusterBackupIsForRoot"}
 			form={{
 				labels: { comment: t("name"), vmid: t("guests"), result: labelOf("last_sync") },
-				body: (editor) => <JobFields of={job} editor={editor} />,
+				body: mayChange(job) ? (editor) => <JobFields of={job} editor={editor} /> : undefined,
 			}}
 			add={{ begin: job.begin }}
-			actions={(row) => [may("Sys.Modify") && { name: t("runNow"), act: () => runJob(row) }]}
+			actions={(row) => [mayChange(job) && { name: t("runNow"), act: () => runJob(row) }]}
 		/>
 	);
 	return <>{types.map(register)}</>;

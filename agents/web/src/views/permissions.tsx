@@ -7,15 +7,16 @@ import { textOf } from "../parts/codec";
 import { showPanel } from "../parts/dialog";
 import { isOn } from "../parts/field";
 import { type Editor, openForm, Setting } from "../parts/form";
+import { useLoad } from "../parts/load";
 import { showText } from "../parts/log";
 import { checkPassword, NewPassword } from "../parts/password";
 import { Privileges, PrivilegeTicks, summaryOf } from "../parts/privileges";
 import { display, Register, type Row } from "../parts/register";
 import { Sections } from "../parts/sections";
 import { run, sure } from "../parts/task";
-import { aclPath, isRoot } from "../rights";
-import type { Resource } from "../store";
-import { t, valueName, word } from "../texts";
+import { aclPath, isRoot, may } from "../rights";
+import { type Resource, tell } from "../store";
+import { type Text, t, valueName, word } from "../texts";
 import { GrantFields, RealmFields, UserFields } from "./access-forms";
 
 export const changePassword = (userid: string) =>
@@ -31,6 +32,16 @@ export const changePassword = (userid: string) =>
 		check: checkPassword,
 		fixed: { userid },
 		brief: true,
+		done: () => tell({ text: t("passwordChanged", userid) }),
+	});
+
+const unlockLogin = (userid: string) =>
+	sure({
+		to: userid,
+		name: t("unlockLogin"),
+		text: t("sureUnlockLogin", userid),
+		mild: true,
+		call: ["PUT", fill("/access/users/{userid}/unlock", { userid })],
 	});
 
 function userOffers(user: Row): Offers {
@@ -51,6 +62,7 @@ function userOffers(user: Row): Offers {
 		{ name: t("privileges"), act: privileges },
 		{ name: t("changePassword"), act: () => changePassword(userid) },
 		{ name: t("secondFactor"), act: () => showPanel(userid, <Factors userid={userid} />) },
+		may("User.Modify") && { name: t("unlockLogin"), act: () => unlockLogin(userid) },
 	];
 }
 
@@ -81,21 +93,35 @@ const editFactor = (factor: Row) =>
 const unlock = (userid: string) =>
 	sure({ to: userid, name: t("unlock"), text: t("sureUnlockUser", userid), mild: true, call: ["PUT", fill("/access/users/{userid}/unlock-tfa", { userid })] });
 
+/** Whether too many wrong answers have locked a user's one-time codes, or all factors for a while. */
+function locksOf(user?: Row) {
+	const all = Number(user?.["tfa-locked-until"]) > Date.now() / 1000;
+	return { all, codes: all || !!user?.["totp-locked"] };
+}
+
+const enabledUnless = (isLocked: boolean, row: Row, text: Text) => (isLocked ? <span class="state bad">{t(text)}</span> : display("enable", row.enable));
+
 /** The second factors of all users or of one, who may have lost one or be locked out. */
 const Factors = ({ userid }: { userid?: string }) => (
 	<Register
 		name="secondFactor"
 		at="/access/tfa"
 		id="key"
-		rows={(all: { userid: string; entries: Row[] }[]) =>
+		rows={(all: (Row & { entries: Row[] })[]) =>
 			all
 				.filter((u) => !userid || u.userid === userid)
-				.flatMap((u) => u.entries.map((e) => ({ enable: 1, ...e, userid: u.userid, key: `${u.userid} ${e.id}` })))
+				.flatMap((u) =>
+					u.entries.map((e) => ({ enable: 1, ...e, userid: u.userid, isLocked: locksOf(u)[e.type === "totp" ? "codes" : "all"], key: `${u.userid} ${e.id}` })),
+				)
 		}
-		columns={["userid", "type", "description", "enable", "created"]}
-		cells={{ type: (f) => word(textOf(f.type)) }}
+		columns={["userid", "type", "enable", "description", "created"]}
+		cells={{
+			type: (f) => word(textOf(f.type)),
+			enable: (f) => enabledUnless(!!f.isLocked, f, "locked"),
+			description: (f) => (f.remaining === undefined ? textOf(f.description) : t("keysLeft", Number(f.remaining))),
+		}}
 		actions={(row) => [
-			{ name: t("unlock"), act: () => unlock(textOf(row.userid)) },
+			!!row.isLocked && { name: t("unlock"), act: () => unlock(textOf(row.userid)) },
 			row.type !== "recovery" && { name: t("edit"), act: () => editFactor(row) },
 			{ name: t("remove"), act: () => removeFactor(row) },
 		]}
@@ -123,6 +149,14 @@ const AllTokens = () => (
 export function Tokens({ userid }: { userid: string }) {
 	const list = "/access/users/{userid}/token";
 	const reveal = (made: unknown) => showText(t("tokens"), `${(made as Row)["full-tokenid"]}=${(made as Row).value}`, t("keepSecret"));
+	const idOf = (token: Row) => `${userid}!${token.tokenid}`;
+	const grants = useLoad<Row[]>("/access/acl").data;
+	const lacksRights = (token: Row) => isOn(token.privsep ?? 1) && !!grants && !grants.some((g) => g.ugid === idOf(token));
+	const name = (token: Row) => (
+		<>
+			<b>{textOf(token.tokenid)}</b> {lacksRights(token) && <span class="state warn">{t("tokenHasNoRights")}</span>}
+		</>
+	);
 	const keys = ["tokenid", "comment", "expire", "privsep", ...(userid === "root@pam" ? ["root"] : [])];
 	return (
 		<Register
@@ -133,7 +167,8 @@ export function Tokens({ userid }: { userid: string }) {
 			of={{ userid }}
 			id="tokenid"
 			columns={[...keys, "last-used"]}
-			cells={{ "last-used": lastUse }}
+			cells={{ tokenid: name, "last-used": lastUse }}
+			actions={(token) => [isOn(token.privsep ?? 1) && { name: t("permissions"), act: () => showPanel(idOf(token), <Grants holder={idOf(token)} />) }]}
 			fields={keys}
 			add={{ method: `POST ${list}/{tokenid}`, done: reveal }}
 			edit={{ fields: [...keys, "regenerate"], done: (answer) => (answer as Row).value && reveal(answer) }}
@@ -141,37 +176,62 @@ export function Tokens({ userid }: { userid: string }) {
 	);
 }
 
-const synchronise = (realm: Row) =>
-	openForm({
+/** The node needs a scope, unless the realm has a default for it. */
+async function synchronise(realm: Row) {
+	const defaults = (await ask<Row>("GET", fill("/access/domains/{realm}", realm)))["sync-defaults-options"];
+	await openForm({
+		rules: { scope: { optional: 0 } },
+		begin: { scope: /scope=(\w+)/.exec(textOf(defaults))?.[1] ?? "both" },
 		title: `${realm.realm}: ${t("sync")}`,
 		method: "POST /access/domains/{realm}/sync",
 		of: realm,
 		fields: ["scope", "remove-vanished", "enable-new", "dry-run"],
 		verb: t("sync"),
 	});
+}
 
-const Users = () => (
-	<Register
-		name="users"
-		noun="user"
-		removal="sureRemoveUser"
-		at="/access/users"
-		query={{ full: 1 }}
-		file="user.cfg"
-		id="userid"
-		needs="User.Modify"
-		columns={["userid", "enable", "name", "groups", "email", "expire", "last-used"]}
-		cells={{ name: (u) => [u.firstname, u.lastname].filter(Boolean).join(" ") || textOf(u.comment), "last-used": lastUse }}
-		form={{ body: (editor) => <UserFields {...editor} />, brief: true, wide: true }}
-		add={{
-			begin: { realm: "pve" },
-			check: checkPassword,
-			done: (_, { userid, path, role }) => path && run(t("permissions"), "PUT", "/access/acl", { path, roles: role, users: userid }),
-		}}
-		builtIn={(u) => u.userid === "root@pam"}
-		actions={userOffers}
-	/>
-);
+const confirmNamesakes = (realm: Row) =>
+	openForm({
+		title: `${realm.realm}: ${t("confirmNamesakes")}`,
+		method: "POST /access/domains/{realm}/confirm",
+		of: realm,
+		text: t("sureConfirmNamesakes"),
+		fields: ["users", "groups", "all"],
+		verb: t("confirmNamesakes"),
+		brief: true,
+		bad: true,
+	});
+
+function Users() {
+	const factors = useLoad<Row[]>("/access/tfa").data;
+	const isLocked = (user: Row) => locksOf(factors?.find((f) => f.userid === user.userid)).codes;
+	return (
+		<Register
+			name="users"
+			noun="user"
+			removal="sureRemoveUser"
+			at="/access/users"
+			query={{ full: 1 }}
+			file="user.cfg"
+			id="userid"
+			needs="User.Modify"
+			columns={["userid", "enable", "name", "groups", "email", "expire", "last-used"]}
+			cells={{
+				enable: (u) => enabledUnless(isLocked(u), u, "factorIsLocked"),
+				name: (u) => [u.firstname, u.lastname].filter(Boolean).join(" ") || textOf(u.comment),
+				"last-used": lastUse,
+			}}
+			form={{ body: (editor) => <UserFields {...editor} />, brief: true, wide: true }}
+			add={{
+				begin: { realm: "pve" },
+				check: checkPassword,
+				done: (_, { userid, path, role }) => path && run(t("permissions"), "PUT", "/access/acl", { path, roles: role, users: userid }),
+			}}
+			builtIn={(u) => u.userid === "root@pam"}
+			actions={userOffers}
+		/>
+	);
+}
 
 const Groups = () => (
 	<Register
@@ -229,7 +289,14 @@ const Realms = () => (
 			form={{ body: (editor) => <RealmFields {...editor} /> }}
 			add={{ begin: { type: "ldap" } }}
 			builtIn={(r) => r.type === "pam" || r.type === "pve"}
-			actions={(r) => [(r.type === "ldap" || r.type === "ad") && { name: t("sync"), act: () => synchronise(r) }]}
+			actions={(r) =>
+				r.type === "ldap" || r.type === "ad"
+					? [
+							{ name: t("sync"), act: () => synchronise(r) },
+							{ name: t("confirmNamesakes"), act: () => confirmNamesakes(r) },
+						]
+					: []
+			}
 		/>
 		<Register
 			name="syncJobs"
@@ -252,8 +319,8 @@ export const Permissions = () => (
 	/>
 );
 
-/** Roles on paths: all of them, or those on one object. They have no names: one is taken away by saying it again. */
-export function Grants({ of }: { of?: Resource }) {
+/** Roles on paths: all of them, those on one object, or those of one token. They have no names: one is taken away by saying it again. */
+export function Grants({ of, holder }: { of?: Resource; holder?: string }) {
 	const path = of && aclPath(of);
 	const remove = (g: Row) =>
 		sure({
@@ -268,11 +335,24 @@ export function Grants({ of }: { of?: Resource }) {
 			at="/access/acl"
 			id="id"
 			columns={["path", "ugid", "roleid", "propagate"]}
-			cells={{ ugid: (g) => `${g.type === "group" ? "@" : ""}${g.ugid}` }}
-			rows={(all: Row[]) => all.filter((g) => !path || g.path === path).map((g) => ({ ...g, id: `${g.path} ${g.ugid} ${g.roleid}` }))}
+			cells={{
+				ugid: (g) => (
+					<>
+						{`${g.type === "group" ? "@" : ""}${g.ugid}`} <small class="cramped1">{textOf(g.roleid)}</small>
+					</>
+				),
+			}}
+			rows={(all: Row[]) =>
+				all.filter((g) => (!path || g.path === path) && (!holder || g.ugid === holder)).map((g) => ({ ...g, id: `${g.path} ${g.ugid} ${g.roleid}` }))
+			}
 			noun="permission"
-			form={{ body: (editor) => <GrantFields {...editor} fixedPath={!!path} /> }}
-			add={{ method: "PUT /access/acl", brief: true, fixed: path ? { path } : {} }}
+			form={{ body: (editor) => <GrantFields {...editor} fixedPath={!!path} fixedHolder={!!holder} /> }}
+			add={{
+				method: "PUT /access/acl",
+				brief: true,
+				fixed: { ...(path && { path }), ...(holder && { tokens: holder }) },
+				begin: may("Permissions.Modify") ? {} : { propagate: "0" },
+			}}
 			edit={false}
 			remove={remove}
 		/>

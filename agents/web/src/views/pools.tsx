@@ -1,6 +1,7 @@
 // Pools and their members. A pool is named by a parameter, as the name of a nested one has slashes.
 
 import { textOf } from "../parts/codec";
+import { consequencesOf } from "../parts/dependants";
 import { Register, type Row } from "../parts/register";
 import { sure } from "../parts/task";
 import { may } from "../rights";
@@ -20,8 +21,14 @@ export const Pools = () => (
 		fields={["poolid", "comment"]}
 		add={{ rules: { poolid: { format: undefined } } }}
 		edit={{ method: "PUT /pools", fields: ["comment"], brief: true }}
-		remove={({ poolid }) =>
-			sure({ to: textOf(poolid), name: t("remove"), text: t("sureRemovePool", textOf(poolid)), call: ["DELETE", "/pools", { poolid: textOf(poolid) }] })
+		remove={async ({ poolid }) =>
+			sure({
+				to: textOf(poolid),
+				name: t("remove"),
+				text: t("sureRemovePool", textOf(poolid)),
+				consequences: await consequencesOf({ kind: "pool", id: textOf(poolid) }),
+				call: ["DELETE", "/pools", { poolid: textOf(poolid) }],
+			})
 		}
 		buttons={[may("Permissions.Modify") && { name: t("givePool"), act: givePool }]}
 		actions={({ poolid }) => [{ name: t("members"), act: () => go("pool", textOf(poolid), "members") }]}
@@ -49,7 +56,10 @@ export function PoolMembers({ of }: { of: Resource }) {
 			id="id"
 			needs="Pool.Allocate"
 			columns={["name", "type", "node"]}
-			cells={{ name: (member) => <b>{describe(member)}</b>, type: (member) => word(textOf(member.type)) }}
+			cells={{
+				name: (member) => <b>{describe(member)}</b>,
+				type: (member) => word({ lxc: "container", qemu: "vm" }[textOf(member.type)] ?? textOf(member.type)),
+			}}
 			fields={["vms", "storage", "network", "allow-move"]}
 			add={{ method: "PUT /pools", fixed: { poolid }, brief: true, wide: true }}
 			edit={false}

@@ -11,8 +11,9 @@ import { type Form, openForm } from "../parts/form";
 import { useLoad } from "../parts/load";
 import { useQuorum } from "../parts/quorum";
 import type { Row } from "../parts/register";
-import { guestName, guestOf, nameOf, type Resource } from "../store";
-import { t } from "../texts";
+import { may } from "../rights";
+import { guestName, guestOf, nameOf, type Resource, serviceID, useStore } from "../store";
+import { t, valueName } from "../texts";
 
 /** The part of a form that has the user vouch for an offline node being off. */
 const fencing = (node: string): Partial<Form> => ({
@@ -20,6 +21,18 @@ const fencing = (node: string): Partial<Form> => ({
 	labels: { fenced: t("isSwitchedOff", node), force: t("useDamagedCopy") },
 	check: (values) => ({ fenced: !isOn(values.fenced) && t("confirmSwitchedOff") }),
 });
+
+/** The node refuses a copy while HA manages its guest and is not waiting to recover it. */
+function ManagedByHA({ of: { vmid } }: { of: Resource }) {
+	const g = useStore((s) => s.resources)?.find((r) => r.vmid === vmid);
+	if (!g?.hastate || /^(ignored|recovery)$/.test(g.hastate)) return null;
+	const edit = async () => (await import("./ha")).editResource(serviceID(g), true);
+	return (
+		<p class="alert warn">
+			{t("copyOfHAGuest", valueName("ha.state", "ignored"))} <Buttons of={[may("Sys.Console") && { name: t("highAvailability"), act: edit }]} />
+		</p>
+	);
+}
 
 /** Makes a replicated copy the live volumes of its guest. */
 export function activateCopy(copy: Row) {
@@ -34,6 +47,7 @@ export function activateCopy(copy: Row) {
 		extra: () => (
 			<>
 				<p>{copy.in_sync ? t("copyIsInSync", textOf(copy.node)) : t("copyLosesChanges", textOf(copy.node), span(Math.max(1, Number(copy.age))))}</p>
+				{g && <ManagedByHA of={g} />}
 				{g?.stranded && <p class="alert warn">{t("copyJobFails", g.node)}</p>}
 				{!!copy.lacks && <p class="alert warn">{t("copyLacks", textOf(copy.lacks))}</p>}
 			</>

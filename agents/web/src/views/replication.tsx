@@ -1,29 +1,32 @@
 // Replication: its jobs with their last runs, and the age of each copy.
 
-import { ask, at, fill } from "../api";
+import { ask, at, fill, type Result } from "../api";
 import { ago, span } from "../numbers";
-import { choice, guestChoices, named } from "../parts/choices";
+import { choice, guestChoices, named, storagesFor } from "../parts/choices";
 import { textOf } from "../parts/codec";
 import { Radios } from "../parts/controls";
-import { showPanel } from "../parts/dialog";
+import { Obstacle, showPanel } from "../parts/dialog";
 import { isOn } from "../parts/field";
 import { type Editor, openForm, Part, Setting, Settings } from "../parts/form";
-import { useLoad, useResult } from "../parts/load";
+import { once, useLoad, useResult } from "../parts/load";
 import { LogView } from "../parts/log";
 import { Register, type Row } from "../parts/register";
 import { NextRuns } from "../parts/schedule";
 import { Sections } from "../parts/sections";
 import { run } from "../parts/task";
 import { may } from "../rights";
-import { guestName, guestOf, onlineNodes, type Resource, snapshot, useStore } from "../store";
+import { diskContent, guestName, guestOf, guestPath, nameOf, onlineNodes, type Resource, snapshot, useStore } from "../store";
 import { labelOf, t, valueName } from "../texts";
 import { activateCopy } from "./recovery";
 import { RemoteReplication } from "./remote-replication";
 
 function JobFields({ values, before, set, vmid }: Editor & { vmid?: number }) {
 	const jobs = useLoad<Row[]>(before.id ? "" : "/cluster/replication").data;
+	const guest = guestOf(values.id ?? vmid);
+	const localDisks = useLoad<Result<"/nodes/*/qemu/*/migrate">>(guest && !before.id ? `${guestPath(guest)}/migrate` : "", {}, once).data?.local_disks;
+	const hasNoLocalDisks = localDisks?.every((disk) => disk.cdrom);
 	const isSync = values.mode === "sync";
-	const nodes = snapshot().resources?.filter((r) => r.type === "node" && r.node !== guestOf(values.id ?? vmid)?.node) ?? [];
+	const nodes = snapshot().resources?.filter((r) => r.type === "node" && r.node !== guest?.node) ?? [];
 	const freeID = (guest: unknown) =>
 		`${guest}-${Math.max(-1, ...(jobs ?? []).filter((j) => String(j.guest) === String(guest)).map((j) => Number(j.jobnum))) + 1}`;
 	return (
@@ -32,7 +35,7 @@ function JobFields({ values, before, set, vmid }: Editor & { vmid?: number }) {
 				<Setting name="guest" rule={{}} required choices={guestChoices()} set={(guest) => set({ guest, id: freeID(guest), target: "" })} />
 			)}
 			<Setting name="target" help="" choices={nodes.map((n) => choice(n.node))} set={(target) => set({ target, id: values.id ?? freeID(vmid) })} />
-			{(isSync || guestOf(values.id ?? vmid)?.type !== "lxc") && (
+			{(isSync || guest?.type !== "lxc") && (
 				<Setting
 					name="mode"
 					control={Radios}
@@ -47,7 +50,12 @@ function JobFields({ values, before, set, vmid }: Editor & { vmid?: number }) {
 				<NextRuns {...values} />
 			</div>
 			{!isSync && <Setting name="keep" label={t("olderStates")} />}
-			<Settings names="target-storage max-age verify-days skip-freeze-fs rate comment disable" />
+			<Setting
+				name="target-storage"
+				choices={storagesFor(snapshot().resources?.filter((s) => !s.shared) ?? [], { node: values.target, content: diskContent(guest?.type ?? "") })}
+			/>
+			<Settings names="max-age verify-days skip-freeze-fs rate comment disable" />
+			{hasNoLocalDisks && guest && <Obstacle>{t("nothingToReplicate", nameOf(guest))}</Obstacle>}
 		</Part>
 	);
 }
@@ -137,7 +145,7 @@ export function LocalReplication({ of }: { of?: Resource }) {
 					age: (c) => (c.in_sync ? t("inSync") : c.age === undefined ? valueName("copy", textOf(c.state)) : span(Math.max(1, Number(c.age)))),
 					state: (c) => <span class={`state ${/^(live|complete)$/.test(textOf(c.state)) ? "good" : "warn"}`}>{valueName("copy", textOf(c.state))}</span>,
 					ha: (c) => c.ha !== undefined && t(c.ha ? "yes" : "no"),
-					notes: (c) => [c.fault, c.takeover, c.omitted, c.stranded, c.kept].filter(Boolean).join("; "),
+					notes: (c) => [c.fault, c.takeover, c.omitted, c.stranded, c.kept && t("keptVolumes", textOf(c.kept))].filter(Boolean).join("; "),
 				}}
 				form={{ labels: { ha: t("usableByHA"), age: labelOf("age") } }}
 				actions={(c) => [

@@ -15,8 +15,8 @@ import { sure } from "../parts/task";
 import { isRoot, may } from "../rights";
 import { link } from "../router";
 import type { Properties } from "../schema";
-import { nameOf, snapshot, useStore } from "../store";
-import { t, valueName } from "../texts";
+import { nameOf, type Resource, snapshot, useStore } from "../store";
+import { t, valueName, word } from "../texts";
 import { Rules } from "./firewall-rules";
 import { type Network, Topology } from "./sdn-topology";
 
@@ -50,8 +50,24 @@ const useNetwork = () =>
 /** The page takes no lock on the configuration. */
 const isOffered = (name: string) => name !== "lock-token";
 
-/** A list whose rows say whether they are applied. */
-const Staged = (props: RegisterProps) => (
+/** A zone or fabric as the list of resources names it: "zone/ID". */
+type Observed = (row: Row) => string;
+
+const zoneOf: Observed = (row) => `zone/${row.zone}`;
+
+/** What the nodes report of a zone or fabric. It is green only if all of them have it in effect. */
+function OnNodes({ of }: { of: string }) {
+	const reports = useStore((s) => s.resources)?.filter((r) => r.id === `network/${r.node}/${of}`) ?? [];
+	const failed = reports.filter((r) => r.status === "error");
+	const waiting = reports.filter((r) => r.status !== "available");
+	const nodes = (some: Resource[]) => some.map((r) => r.node).join(", ");
+	if (failed.length > 0) return <span class="state bad">{`${t("failed")} (${nodes(failed)}): ${failed[0]?.statusmsg ?? ""}`}</span>;
+	if (waiting.length > 0) return <span class="state warn">{waiting.map((r) => `${r.node}: ${word(r.status)}`).join(", ")}</span>;
+	return <span class={reports.length > 0 ? "state good" : "state"}>{t("applied")}</span>;
+}
+
+/** A list whose rows say whether they wait, or else how the zone or fabric fares that they belong to. */
+const Staged = ({ observed, ...props }: RegisterProps & { observed?: Observed }) => (
 	<Register
 		query={{ pending: 1 }}
 		rows={asSaved}
@@ -62,7 +78,7 @@ const Staged = (props: RegisterProps) => (
 		columns={props.columns.toSpliced(1, 0, "state")}
 		cells={{
 			...props.cells,
-			state: (row) => <span class={`state ${row.state ? "warn" : "good"}`}>{row.state ? valueName("sdn.state", textOf(row.state)) : t("applied")}</span>,
+			state: (row) => (row.state ? <span class="state warn">{valueName("sdn.state", textOf(row.state))}</span> : <OnNodes of={observed?.(row) ?? ""} />),
 		}}
 		form={{ offers: isOffered, ...props.form }}
 	/>
@@ -130,6 +146,7 @@ const Zones = () => (
 	<Staged
 		name="zones"
 		noun="zone"
+		observed={zoneOf}
 		at={`${base}/zones`}
 		file="sdn/zones.cfg"
 		id="zone"
@@ -164,6 +181,7 @@ const Subnets = ({ of }: { of: Names }) => (
 	<Staged
 		name="subnets"
 		noun="subnet"
+		observed={zoneOf}
 		describe={(s) => textOf(s.cidr)}
 		at={`${base}/vnets/{vnet}/subnets`}
 		of={of}
@@ -207,6 +225,7 @@ function VNets() {
 		<Staged
 			name="vnets"
 			noun="vnet"
+			observed={zoneOf}
 			at={`${base}/vnets`}
 			file="sdn/vnets.cfg"
 			id="vnet"
@@ -372,6 +391,7 @@ const Routing = () => (
 		<Staged
 			name="fabrics"
 			noun="fabric"
+			observed={(f) => `fabric/${f.id}`}
 			at={`${base}/fabrics/fabric`}
 			id="id"
 			columns={["id", "protocol", "ip_prefix", "area"]}
@@ -437,6 +457,7 @@ const Overview = () => <Topology {...useNetwork()} />;
 export function SDN() {
 	const { data } = useNetwork();
 	const status = useStatus(isRoot() && data?.zones.length ? "sdn/zones.cfg" : "", 10);
+	const failures = useStore((s) => s.resources)?.flatMap((r) => (r.statusmsg ? { key: `${r.id.split("/").at(-1)} (${r.node})`, reason: r.statusmsg } : []));
 	const waiting = data
 		? Object.values(data)
 				.flat()
@@ -462,7 +483,7 @@ export function SDN() {
 					</span>
 				</p>
 			)}
-			<Complaints of={status?.errors} />
+			<Complaints of={status?.errors ?? failures} />
 			<Sections at="sdn" of={{ topology: Overview, zones: Zones, vnets: VNets, addresses: Addresses, routing: Routing, ipamAndDNS: Servers }} />
 		</>
 	);

@@ -100,7 +100,7 @@ export function StorageContent({ of: s }: { of: Resource }) {
 		...(shown === "backup" ? backupColumns : []),
 		actionColumn(
 			(v) => v.volid,
-			(v) => [/\.(ov[af]|vmt?x)$/i.test(v.volid) && { name: t("import"), act: () => importGuest(s, v) }, ...volumeOffers(s.node, v)],
+			(v) => [/\.(ov[af]|vmt?x)$/i.test(v.volid) && { name: t("import"), act: () => importGuest(s, v) }, ...volumeOffers(s.node, v, undefined, s)],
 		),
 	];
 	return (

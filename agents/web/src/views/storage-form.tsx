@@ -59,7 +59,12 @@ export function StorageFields({ values, before, set, rules }: Editor) {
 			{!before.type && (
 				<Part>
 					<Setting name="storage" label={t("name")} help="" rule={{ format: undefined }} />
-					<Setting name="type" help="" choices={named("storage.type", Object.keys(types).join(" "))} set={(now) => set({ type: now, content: "" })} />
+					<Setting
+						name="type"
+						help=""
+						choices={named("storage.type", Object.keys(types).join(" "))}
+						set={(now) => set({ type: now, content: "", "encryption-key": "" })}
+					/>
 				</Part>
 			)}
 			<Part title="location">
@@ -77,6 +82,16 @@ export function StorageFields({ values, before, set, rules }: Editor) {
 				/>
 				{(nodes.length > 1 || values.nodes) && <Setting name="nodes" help={t("storageNodesHelp")} control={Ticks} choices={nodes} />}
 				<Setting name="disable" />
+				{!before["encryption-key"] && /^(datastore|pbs|s3)$/.test(type) && (
+					<Setting
+						name="encrypt"
+						label={t("encrypt")}
+						help={t("encryptHelp")}
+						rule={{ type: "boolean" }}
+						value={values["encryption-key"] ? "1" : "0"}
+						set={(on) => set({ "encryption-key": isOn(on) ? "autogen" : "" })}
+					/>
+				)}
 			</Part>
 			{before.type && isNarrowed && <Users of={before.storage ?? ""} />}
 			{holds.includes("backup") && <Retention help={t("retentionOfStorage")} />}

@@ -11,12 +11,12 @@ import { Graphs } from "../parts/graph";
 import { Register, Section } from "../parts/register";
 import { Gauge, Meter, State } from "../parts/state";
 import { type Column, Table } from "../parts/table";
-import { sure } from "../parts/task";
-import { usedBy } from "../parts/volumes";
+import { isRoot } from "../rights";
 import { go, routeOf } from "../router";
-import { type Resource, storageType, useStore } from "../store";
+import { type Resource, stateOf, storageType, useStore } from "../store";
 import { labelOf, t, valueName, word } from "../texts";
 import { StorageFields, usualContent } from "./storage-form";
+import { offerGeneratedKey, offerStoredKey } from "./storage-key";
 
 const contentNames = (list?: string) =>
 	listOf(list)
@@ -26,7 +26,7 @@ const contentNames = (list?: string) =>
 const columns: Column<Resource>[] = [
 	{ head: t("name"), cell: (s) => <b>{s.storage}</b>, sort: (s) => s.storage },
 	{ head: t("node"), cell: (s) => s.node },
-	{ head: t("state"), cell: (s) => <State of={s.status} />, sort: (s) => s.status },
+	{ head: t("state"), cell: (s) => <State of={stateOf(s)} />, sort: stateOf },
 	{
 		head: t("used"),
 		cell: (s) => <Gauge text={bytes(s.disk)} part={s.disk} whole={s.maxdisk} />,
@@ -37,11 +37,6 @@ const columns: Column<Resource>[] = [
 	{ head: t("size"), cell: (s) => bytes(s.maxdisk), sort: (s) => s.maxdisk, number: true, room: 1 },
 	{ head: t("kind"), cell: (s) => valueName("storage.type", storageType(s)), room: 2 },
 ];
-
-async function removeStorage(id: string) {
-	const text = `${t("sureRemoveStorage", id)} ${await usedBy(id)}`;
-	sure({ to: `${t("storage")} ${id}`, name: t("remove"), text, call: ["DELETE", fill("/storage/{storage}", { storage: id })] });
-}
 
 export function Storages() {
 	const rules = useRules("POST /storage");
@@ -54,7 +49,8 @@ export function Storages() {
 			<Register
 				name="definitions"
 				noun="storage"
-				remove={(s) => removeStorage(textOf(s.storage))}
+				removal="sureRemoveStorage"
+				removed={(s) => ({ kind: "storage", id: textOf(s.storage) })}
 				at="/storage"
 				file="storage.cfg"
 				id="storage"
@@ -67,7 +63,8 @@ export function Storages() {
 					path: (s) =>
 						[s.server ?? s.portal, s.export ?? s.share ?? s.datastore ?? s.pool ?? s.vgname ?? s.target ?? s.path, s.thinpool].filter(Boolean).join(" "),
 				}}
-				form={{ labels: { path: t("location") }, body: (editor) => <StorageFields {...editor} /> }}
+				form={{ labels: { path: t("location") }, body: (editor) => <StorageFields {...editor} />, done: offerGeneratedKey }}
+				actions={(s) => [isRoot() && !!s["encryption-key"] && { name: t("saveKey"), act: () => offerStoredKey(textOf(s.storage)) }]}
 				add={{ begin: { type: "dir" } }}
 			/>
 		</>

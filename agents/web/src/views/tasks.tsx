@@ -9,7 +9,7 @@ import { Icon } from "../parts/icon";
 import { useKept } from "../parts/kept";
 import { once, useLoad } from "../parts/load";
 import { type Column, Table } from "../parts/table";
-import { good, Progress, type Status, showLog } from "../parts/task";
+import { good, Progress, type Status, showLog, wordedResult } from "../parts/task";
 import { link } from "../router";
 import { type Resource, snapshot, subscribe, useStore } from "../store";
 import { t, taskName } from "../texts";
@@ -56,7 +56,7 @@ function Result({ of: s }: { of: Status }) {
 	const ended = result(s);
 	return (
 		<span class={`state ${!ended ? "busy" : ended.startsWith("WARNINGS") ? "warn" : good(ended) ? "good" : "bad"}`}>
-			{ended ?? t("isRunning")}
+			{ended ? wordedResult(ended) : t("isRunning")}
 			{!ended && <Progress key={s.upid} node={s.node} upid={s.upid} />}
 		</span>
 	);
@@ -64,7 +64,7 @@ function Result({ of: s }: { of: Status }) {
 
 export const ClusterTasks = () => (
 	<>
-		<Tasks path="/cluster/tasks" />
+		<Tasks path="/cluster/tasks" isRecent />
 		<section class="whole">
 			<h2>{t("clusterLog")}</h2>
 			<ClusterLog />
@@ -76,10 +76,17 @@ export const TasksOf = ({ of }: { of: Resource }) => (
 	<Tasks path={at`/nodes/${of.node}/tasks`} query={{ vmid: of.vmid, "all-nodes": of.vmid ? 1 : undefined, source: "all", limit: 1000 }} />
 );
 
-function Tasks({ path, query }: { path: string; query?: Values }) {
+/** The histories of all nodes. Unlike the recent tasks, they cost each node some work. */
+const histories = { path: "/nodes/localhost/tasks", query: { "all-nodes": 1, source: "all", limit: 1000 } };
+
+/** A list that isRecent has only each node's last tasks, so a search goes through the histories instead. */
+function Tasks({ isRecent, ...own }: { path: string; query?: Values; isRecent?: boolean }) {
+	const [older, setOlder] = useState(false);
 	const [words, setWords] = useState("");
 	const [failed, setFailed] = useState(false);
 	const [consoles, setConsoles] = useState(false);
+	const showsRecent = isRecent && !older && !failed && !words;
+	const { path, query } = isRecent && !showsRecent ? histories : own;
 	const fits = (s: Status) =>
 		(consoles || !isPlumbing(s)) && (!failed || !good(result(s) ?? "OK")) && `${titleOf(s)} ${s.upid} ${s.status}`.toLowerCase().includes(words.toLowerCase());
 	return (
@@ -96,7 +103,15 @@ function Tasks({ path, query }: { path: string; query?: Values }) {
 					</button>
 				</span>
 			</header>
-			<TaskTable path={path} query={query} fits={fits} />
+			{showsRecent && (
+				<p class="quiet">
+					{t("onlyRecentTasks")}{" "}
+					<button type="button" class="plain" onClick={() => setOlder(true)}>
+						{t("olderTasks")}
+					</button>
+				</p>
+			)}
+			<TaskTable path={path} query={failed ? { ...query, errors: 1 } : query} fits={fits} />
 		</section>
 	);
 }

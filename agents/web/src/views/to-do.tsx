@@ -3,6 +3,7 @@
 import { Failure } from "../parts/dialog";
 import type { Loaded } from "../parts/load";
 import { subjectOf } from "../parts/status";
+import { wordedResult } from "../parts/task";
 import { levelOf, type Problem } from "../problems";
 import { link } from "../router";
 import { guestName, type Resource } from "../store";
@@ -24,6 +25,7 @@ const clusterViews: Record<string, string> = {
 	"no-backup-job": "backupJobs",
 	"notification-failed": "notifications",
 	"replication-failed": "replication",
+	"unsafe-default": "alerts",
 };
 
 const nodeViews: Record<string, string> = {
@@ -34,7 +36,6 @@ const nodeViews: Record<string, string> = {
 	"not-checked": "journal",
 	"setting-ignored": "console",
 	"unclean-boot": "journal",
-	"unsafe-default": "console",
 	"watchdog-failed": "maintenance",
 	"bond-degraded": "network",
 	"btrfs-degraded": "disks",
@@ -124,7 +125,7 @@ function Line({ of: p, resources }: { of: Problem; resources: Resource[] }) {
 				<summary>
 					<b class={`state ${levelOf(p)}`}>{valueName("condition", condition)}</b>
 					<span>
-						{p.text}
+						{wordedResult(p.text)}
 						{p.silenced && ` (${t("silenced")})`}
 					</span>
 				</summary>
