@@ -15,6 +15,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/sdn"
+	"etcpve/cfs/format/sdn/staged"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 	"etcpve/cfs/layout/pvefs"
@@ -259,8 +260,8 @@ func useIn(zones []string, network string) (need method.Need) {
 // the zone localnetwork, for which localnet is another name unless a real zone has it.
 func zonesOf(tree pvefs.Tree, bridge string) ([]string, error) {
 	v := view.Of(tree)
-	running, e1 := sdn.Running(v)
-	saved, e2 := sdn.Saved(v)
+	running, e1 := staged.Applied(v)
+	saved, e2 := staged.SavedVNets(v)
 	if err := errors.Join(e1, e2); err != nil {
 		return nil, err
 	}

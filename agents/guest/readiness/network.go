@@ -14,6 +14,7 @@ import (
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/sdn"
+	"etcpve/cfs/format/sdn/staged"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
@@ -61,7 +62,7 @@ func (c *Checker) checkAddresses(config *guest.Config, f *Findings) {
 		if stored, _ := tree.Text(sdn.AddressesFile); stored == "" || strings.Contains(strings.ToUpper(stored), strings.ToUpper(n.MAC)) {
 			continue
 		}
-		applied, err := sdn.Running(tree)
+		applied, err := staged.Applied(tree)
 		if err != nil {
 			return // the SDN reports that
 		}

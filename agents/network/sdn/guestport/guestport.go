@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/network/bridgeport"
 	"etcpve/agents/network/sdn/status"
 	"etcpve/cfs/format/sdn"
+	"etcpve/cfs/format/sdn/staged"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout/pvefs"
 )
@@ -55,7 +56,7 @@ func (ports Ports) admit(p bridgeport.Port, awaitBridge func(vnet string) error)
 		return p, nil
 	}
 	tree := view.Of(ports.tree)
-	c, err := sdn.Running(tree)
+	c, err := staged.Applied(tree)
 	if err != nil {
 		if strings.HasPrefix(p.Bridge, "vmbr") { // a damaged file must not stop the guests on the node's own bridges
 			return p, nil
@@ -98,7 +99,7 @@ func (ports Ports) refuseUnapplied(tree *view.View, bridge string) error {
 	if _, exists := ports.MTU(bridge); exists {
 		return nil
 	}
-	if saved, err := sdn.Saved(tree); err == nil {
+	if saved, err := staged.SavedVNets(tree); err == nil {
 		if _, isSaved := saved.VNet(bridge); isSaved {
 			return fmt.Errorf("vnet %s is not applied yet; run 'pvesh set /cluster/sdn'", bridge)
 		}
