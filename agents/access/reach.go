@@ -62,14 +62,50 @@ func (r Rules) Reaches(callers []Caller) func(vmid uint32) []Reach {
 		if known, ok := byPool[pool]; ok && !isNamed {
 			return known
 		}
+		named := r.usersNamedAlong(path, "/pool/"+pool)
 		for _, c := range callers {
-			all = append(all, r.reachesOf(c, path)...)
+			if c.User == user.Root || named[c.User] {
+				all = append(all, r.reachesOf(c, path)...)
+			}
 		}
 		if !isNamed {
 			byPool[pool] = all
 		}
 		return all
 	}
+}
+
+// usersNamedAlong returns the users whom an entry on or above one of some paths names: themselves, by a
+// group, or by one of their tokens. No other user but root has a role there.
+func (r Rules) usersNamedAlong(paths ...string) map[string]bool {
+	named := map[string]bool{}
+	add := func(n *user.Node) {
+		for name := range n.Users {
+			named[name] = true
+		}
+		for token := range n.Tokens {
+			name, _, _ := user.CutToken(token)
+			named[name] = true
+		}
+		for name := range n.Groups {
+			if group := r.Groups[name]; group != nil {
+				for member := range group.Users {
+					named[member] = true
+				}
+			}
+		}
+	}
+	add(r.ACL)
+	for _, path := range paths {
+		node := r.ACL
+		for part := range strings.SplitSeq(path[1:], "/") {
+			if node = node.Children[part]; node == nil {
+				break
+			}
+			add(node)
+		}
+	}
+	return named
 }
 
 // reachesOf takes the verdicts from Privileges and Active, which decide requests, and only looks up where they come from.
