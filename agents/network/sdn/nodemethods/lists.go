@@ -34,7 +34,7 @@ func (d Domain) Resources(c *method.Call, nodes []string) (all []method.Record) 
 		}
 		for _, z := range a.Zones {
 			if z.IsOn(node) && c.Can(sdn.ZonePath(z.ID), "SDN.Audit") {
-				r := entry("zone", z.ID, report.Zone(z.ID))
+				r := entry("zone", z.ID, report.ExplainedZone(z.ID, a.VNets))
 				r["zone-type"] = z.Type
 				all = append(all, r)
 			}

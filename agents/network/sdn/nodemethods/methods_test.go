@@ -78,9 +78,9 @@ func TestAUserSeesOnlyTheirZone(t *testing.T) {
 	}
 	var got []any
 	for _, r := range d.Resources(call(), []string{"n1", "n2"}) {
-		got = append(got, r["id"], r["status"])
+		got = append(got, r["id"], r["status"], r["statusmsg"])
 	}
-	if want := []any{"network/n1/zone/mine", "error", "network/n2/zone/mine", "pending"}; !slices.Equal(got, want) {
+	if want := []any{"network/n1/zone/mine", "error", "no bridge", "network/n2/zone/mine", "pending", nil}; !slices.Equal(got, want) {
 		t.Errorf("got the resources %q, want %q", got, want)
 	}
 }

@@ -50,6 +50,23 @@ func ReadFor(tree pvefs.Tree, node string, applied []byte) Node {
 // Zone returns the state of a zone that is on the node.
 func (n Node) Zone(id string) State { return n.stateOf("zone "+id, Pending) }
 
+// ExplainedZone is Zone, but a zone that fails because of one of its VNets has the reason of that VNet.
+func (n Node) ExplainedZone(id string, vnets []sdn.VNet) State {
+	zone := n.Zone(id)
+	if zone.Name != Error || zone.Reason != "" {
+		return zone
+	}
+	for _, v := range vnets {
+		if v.Zone != id {
+			continue
+		}
+		if state := n.VNet(v.ID); state.Name == Error {
+			return state
+		}
+	}
+	return zone
+}
+
 // Fabric returns the state of a fabric that has the node. Available says that it is set up, not that it has neighbors.
 func (n Node) Fabric(id string) State { return n.stateOf("fabric "+id, Pending) }
 
