@@ -9,8 +9,8 @@ import (
 
 	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/task"
-	"etcpve/agents/storage"
 	"etcpve/cfs/format/baselun"
+	"etcpve/cfs/format/view"
 )
 
 // wipeable returns the disk, partition or LUN at a path, unless it is in use.
@@ -66,14 +66,19 @@ func (d domain) checkNoStorageOn(ctx context.Context, l sanLUN, b block) error {
 		return err
 	}
 	members = slices.DeleteFunc(members, func(m member) bool { return !b.contains(m.Disk) })
-	configs, _, err := storage.ReadConfigs(d.Tree)
-	for _, s := range configs {
-		hasGroup := slices.ContainsFunc(members, func(m member) bool { return m.Group == s.Value("vgname") })
-		if hasGroup || baselun.WWID(s.Value("base")) == l.WWID {
+	storages, err := view.Of(d.Tree).Storages()
+	if err != nil {
+		return err
+	}
+	for _, s := range storages.Sections {
+		group, _ := s.Get("vgname")
+		base, _ := s.Get("base")
+		hasGroup := slices.ContainsFunc(members, func(m member) bool { return m.Group == group })
+		if hasGroup || baselun.WWID(base) == l.WWID {
 			return fmt.Errorf("storage '%s' is on LUN %s; remove it first", s.ID, l.WWID)
 		}
 	}
-	return err
+	return nil
 }
 
 // contains reports whether a path leads to the device or to one of its partitions.
