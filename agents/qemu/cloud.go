@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 
+	"etcpve/agents/guest/edit"
 	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/host"
 	"etcpve/agents/qemu/live/hotplug"
@@ -29,7 +30,7 @@ func (a *Agent) CloudInitOf(ctx context.Context, vmid uint32, hideSecrets bool) 
 		d.Config = maps.Clone(d.Config)
 		delete(d.Config, "cicustom")
 		if d.Config["cipassword"] != "" {
-			d.Config["cipassword"] = "**********"
+			d.Config["cipassword"] = edit.HiddenPassword
 		}
 	}
 	return a.cloud(vmid).data(ctx, d.Config)

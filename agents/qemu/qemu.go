@@ -288,7 +288,10 @@ func (a *Agent) Report(key string, d Desired, o State, err error) reconcile.Repo
 		}
 	}
 	for _, p := range r.Pending {
-		if value := o.Record.Config[p.Key]; o.alive() && value != "" && p.Key != "cipassword" {
+		if value := o.Record.Config[p.Key]; o.alive() && value != "" {
+			if p.Key == edit.PasswordKey {
+				value = edit.HiddenPassword
+			}
 			r.Lines = append(r.Lines, reconcile.Line{Key: edit.InEffect, Value: p.Key + ": " + value})
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/contenttype"
@@ -22,6 +24,9 @@ type formField struct {
 	Format  any        `json:"format,omitempty"` // a name, or the fields of a property string
 	Items   *formField `json:"items,omitempty"`
 	Default any        `json:"default,omitempty"`
+
+	// Ignored says that a key of a property string has no effect. It needs no field, but its value has to stay.
+	Ignored bool `json:"ignored,omitempty"`
 
 	// A change of a guest's setting takes one of Privileges, and that of a CD drive one of CDPrivileges.
 	// Only root changes a setting that has none.
@@ -80,7 +85,7 @@ func formFields(keys schema.Keys) map[string]*formField {
 }
 
 func formFieldOf(rule *schema.Property) *formField {
-	field := &formField{Property: rule, Default: defaultOf(rule)}
+	field := &formField{Property: rule, Default: defaultOf(rule), Ignored: strings.HasPrefix(rule.Description, "Has no effect")}
 	if rule.Format.Keys != nil {
 		field.Format = formFields(rule.Format.Keys)
 	} else if rule.Format.Name != "" {
@@ -123,6 +128,9 @@ func storageContents() map[string]storageContent {
 type mistake struct {
 	Reason string `json:"reason"`
 	Format string `json:"format,omitempty"` // the named format that the value lacks, if that is the reason
+
+	// Character is one without which the value would be right.
+	Character string `json:"character,omitempty"`
 }
 
 // checkField answers what is wrong with "value" for the parameter "name" of a method, and null if nothing
@@ -159,5 +167,25 @@ func mistakeIn(keys schema.Keys, name, value string) *mistake {
 	if rule.CheckLimits(value) == nil {
 		found.Format = rule.Format.Name
 	}
+	if rule.Type == "string" && rule.Enum == nil && (rule.Pattern != "" || found.Format != "") {
+		found.Character = offendingCharacter(rule, value)
+	}
 	return found
+}
+
+// offendingCharacter returns a character that is no ASCII letter or digit and alone makes a value wrong, or "".
+func offendingCharacter(rule *schema.Property, value string) string {
+	const mostTried = 16
+	tried := map[rune]bool{}
+	for _, r := range value {
+		isPlain := r < utf8.RuneSelf && (unicode.IsLetter(r) || unicode.IsDigit(r))
+		if isPlain || tried[r] || len(tried) == mostTried {
+			continue
+		}
+		tried[r] = true
+		if rest := strings.ReplaceAll(value, string(r), ""); rest != "" && rule.Check(rest) == nil {
+			return string(r)
+		}
+	}
+	return ""
 }

@@ -62,6 +62,15 @@ func TestSchemaHasTheFactsOfForms(t *testing.T) {
 	}
 }
 
+func TestAMistakeNamesTheCharacterToLeaveOut(t *testing.T) {
+	keys := schema.Keys{"zone": schema.Matching(`[a-z][a-z0-9]*`), "pool": schema.Named("pve-poolid")}
+	for _, c := range [][3]string{{"zone", "lab-zone-2", "-"}, {"zone", "1lab", ""}, {"pool", "Team A-1", " "}} {
+		if got := mistakeIn(keys, c[0], c[1]); got == nil || got.Character != c[2] {
+			t.Errorf("%s=%s: got %+v, want the character %q", c[0], c[1], got, c[2])
+		}
+	}
+}
+
 func TestMistakesOfFields(t *testing.T) {
 	for _, c := range []struct {
 		name, value, format string

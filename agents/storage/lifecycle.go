@@ -272,12 +272,39 @@ func (c Catalog) BaseFree(ctx context.Context, at Located, content string) error
 		return nil
 	}
 	all, err := c.List(ctx, at.ID.Storage, content, 0)
+	inUse := BaseInUseError{Base: at.ID}
 	for _, i := range all {
 		if v, err := at.Plugin.Parse(i.Name); err == nil && v.Base == at.Volume.File && v.BaseVMID == at.Volume.VMID {
-			return fmt.Errorf("base volume '%s' is still in use by linked cloned volume '%s:%s'", at.ID, at.ID.Storage, i.Name)
+			id := ID{at.ID.Storage, i.Name}
+			inUse.Clones = append(inUse.Clones, LinkedClone{id, v.VMID, c.IsInTrash(id.String())})
 		}
 	}
+	if len(inUse.Clones) > 0 {
+		return inUse
+	}
 	return err
+}
+
+// A LinkedClone is a volume that stands on a base.
+type LinkedClone struct {
+	ID        ID
+	VMID      uint32
+	IsInTrash bool
+}
+
+// A BaseInUseError refuses to remove a base that has linked clones.
+type BaseInUseError struct {
+	Base   ID
+	Clones []LinkedClone
+}
+
+func (e BaseInUseError) Error() string {
+	first := e.Clones[0]
+	text := fmt.Sprintf("base volume '%s' is still in use by linked cloned volume '%s'", e.Base, first.ID)
+	if first.IsInTrash {
+		text += fmt.Sprintf(", which is in the trash; 'pvesm trash empty %d' deletes it", first.VMID)
+	}
+	return text
 }
 
 // Clone returns the ID of a new volume of a guest that stands on a base: a

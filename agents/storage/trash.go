@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -77,10 +76,42 @@ func (c Catalog) ReleaseFromTrash(ctx context.Context, volume string) error {
 	return trash.Dir(ctx, c.Tree).Release(volume, c.trashNode(at.Config))
 }
 
+// CheckRemove returns why Remove would refuse a volume.
+func (c Catalog) CheckRemove(ctx context.Context, at Located) error {
+	volume := at.ID.String()
+	if err := c.checkUnclaimed(volume); err != nil {
+		return err
+	}
+	if at.Volume.Content != Images && at.Volume.Content != Rootdir {
+		return nil
+	}
+	if err := c.guard(ctx, volume, Delete); err != nil {
+		return err
+	}
+	return c.BaseFree(ctx, at, at.Volume.Content)
+}
+
+func (c Catalog) checkUnclaimed(volume string) error {
+	upid, err := c.ClaimingTask(volume)
+	if err != nil || upid == "" {
+		return err
+	}
+	return fmt.Errorf("volume '%s' is in use by the running task %s; wait for it, or stop it", volume, upid)
+}
+
+// TrashDays returns how long the trash would keep a volume that is removed now. Cloud-init drives and
+// saved memory have fixed names that are needed again, and are not kept.
+func (c Catalog) TrashDays(ctx context.Context, volume string) (int, error) {
+	if trash.OwnerOf(volume) == 0 || guest.IsCloudInit(volume) || strings.Contains(volume, "-state-") {
+		return 0, nil
+	}
+	return trash.Dir(ctx, c.Tree).Days()
+}
+
 // Remove frees a volume for the operator. With trash-days, a guest's disk goes to the trash first.
 func (c Catalog) Remove(ctx context.Context, volume, user string) error {
-	if upid, err := c.ClaimingTask(volume); err != nil || upid != "" {
-		return cmp.Or(err, fmt.Errorf("volume '%s' is in use by the running task %s; wait for it, or stop it", volume, upid))
+	if err := c.checkUnclaimed(volume); err != nil {
+		return err
 	}
 	if !c.IsInTrash(volume) {
 		if kept, err := c.MoveToTrash(ctx, volume, user); kept || err != nil {
@@ -91,15 +122,12 @@ func (c Catalog) Remove(ctx context.Context, volume, user string) error {
 }
 
 // MoveToTrash lists a guest's disk in the trash if trash-days is set, and reports whether the disk is
-// to be kept for that reason. Cloud-init drives and saved memory have fixed names that are needed
-// again, and get no entry.
+// to be kept for that reason.
 func (c Catalog) MoveToTrash(ctx context.Context, volume, user string) (kept bool, err error) {
 	if guest.IsCloudInit(volume) { // a deleted guest with the VMID may need the same drive
 		return c.IsInTrash(volume), nil
 	}
-	days, err := trash.Dir(ctx, c.Tree).Days()
-	owner := trash.OwnerOf(volume)
-	if err != nil || days == 0 || owner == 0 || strings.Contains(volume, "-state-") {
+	if days, err := c.TrashDays(ctx, volume); err != nil || days == 0 {
 		return false, err
 	}
 	if err := c.guard(ctx, volume, Delete); err != nil || c.IsInTrash(volume) {

@@ -120,6 +120,12 @@ func TestResourcesAreThoseTheCallerSees(t *testing.T) {
 	})
 }
 
+func TestTheNextIDSkipsTheTrash(t *testing.T) {
+	tree, s := serve(t)
+	tree.Put(".trash/100/20270101-000000.info", "reason: destroyed\n")
+	s.Want([][3]string{{"GET /cluster/nextid", `"101"}`, ""}, {"GET /cluster/nextid?vmid=100", `"100"}`, ""}})
+}
+
 func TestOptionsOfTheCluster(t *testing.T) {
 	measured(t).Want([][3]string{
 		{"GET /cluster/options", `{"allowed-tags":["a","b","c"],"description":""}}`, `{"allowed-tags":["a","b"]}}`},

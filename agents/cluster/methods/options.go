@@ -15,6 +15,7 @@ import (
 	"etcpve/cfs/format/definitions"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/rules/nextid"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/settings"
 	"etcpve/cfs/format/view"
@@ -174,6 +175,13 @@ func (d domain) nextID(_ context.Context, c *method.Call) (any, error) {
 			return nil, method.BadParameter(map[string]string{"vmid": err.Error()})
 		}
 		return c.Values["vmid"], nil
+	}
+	deleted, err := trash.Of(view.Of(d.Tree)).VMIDs()
+	if err != nil {
+		return nil, err
+	}
+	for _, vmid := range deleted { // a new guest would keep the deleted one from being restored
+		taken[vmid] = true
 	}
 	vmid, err := rules.Next(func(vmid uint32) bool { return taken[vmid] })
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"etcpve/agents/guest/guestkit"
+	"etcpve/agents/kit/guests/inventory"
 	"etcpve/agents/kit/reconcile"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/rules/quota"
@@ -69,4 +70,12 @@ func (f Files) HotplugErrors(vmid uint32, keys []string) error {
 		return nil
 	}
 	return failed
+}
+
+// CloudDrive returns a function that reads the settings which a VM's cloud-init drive was made of.
+func (f Files) CloudDrive(vmid uint32) func() (map[string]string, error) {
+	return func() (map[string]string, error) {
+		r, err := inventory.Load(f.Tree, vmid)
+		return r.CloudInit, err
+	}
 }

@@ -6,6 +6,7 @@
 package deleted
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -187,7 +188,7 @@ func (a *Agent) Plan(d Desired, o Observed) []Action {
 			}
 		case !isUnsettled(e):
 			if expires && !o.Now.Before(expiry) {
-				plan = append(plan, Action{empty, e, fmt.Sprintf("it is older than trash-days (%d)", d.Days)})
+				plan = append(plan, Action{empty, e, fmt.Sprintf("it is older than trash-days (%d)", cmp.Or(d.Days, e.Days))})
 			}
 		case o.Now.Before(settlesAt(e)):
 		case d.IsBack[e.Name]:

@@ -112,12 +112,16 @@ func TestRightsOnAVMIDDoNotReachItsEarlierGuest(t *testing.T) {
 	call := func(paths ...string) *method.Call {
 		return &method.Call{Caller: method.Caller{User: "ann@pve"}, Rights: onPaths(paths), Values: map[string]string{"vmid": "100"}}
 	}
-	for _, m := range Table(d) {
-		if !slices.ContainsFunc(m.Needs, func(n method.Need) bool { return call("/vms/100").May(n) != nil }) {
+	for _, m := range Table(d)[1:] {
+		if m.Refuse(call("/vms/100")) == nil {
 			t.Errorf("%s needs rights on the VMID only", m.At)
 		}
 	}
-	answer, err := d.list(t.Context(), call("/vms/100", "/vms/101"))
+	answer, err := d.list(t.Context(), call("/vms/100"))
+	if listed, _ := answer.([]method.Record); err != nil || len(listed) > 0 {
+		t.Errorf("with rights on the VMID only, the list is %v, %v", answer, err)
+	}
+	answer, err = d.list(t.Context(), call("/", "/vms", "/vms/100", "/vms/101"))
 	if listed, _ := answer.([]method.Record); err != nil || len(listed) != 1 || listed[0]["volumes"] != volume {
 		t.Errorf("the list is %v, %v; want guest 100 only", answer, err)
 	}
@@ -147,8 +151,12 @@ func TestAPoolsUsersReachOnlyWhatCountsTowardItsQuota(t *testing.T) {
 		return &method.Call{Caller: method.Caller{User: "ann@pve"}, Rights: onPaths{"/pool/web"}, Values: map[string]string{"vmid": vmid, "pool": pool}}
 	}
 	for _, m := range Table(d) {
-		for pool, want := range map[string]bool{"web": !strings.HasPrefix(m.At, "POST"), "other": false, "": false} {
-			if may := !slices.ContainsFunc(m.Needs, func(n method.Need) bool { return call("100", pool).May(n) != nil }); may != want {
+		for pool, want := range map[string]bool{"web": !strings.HasPrefix(m.At, "POST"), "other": false, "": strings.HasPrefix(m.At, "GET")} {
+			c := call("100", pool)
+			if m.Keys["pool"] == nil { // the API refuses a parameter that the method lacks
+				delete(c.Values, "pool")
+			}
+			if may := m.Refuse(c) == nil; may != want {
 				t.Errorf("%s with the pool %q is allowed: %v, want %v", m.At, pool, may, want)
 			}
 		}
@@ -161,6 +169,48 @@ func TestAPoolsUsersReachOnlyWhatCountsTowardItsQuota(t *testing.T) {
 		if _, err := d.chosen(trash.Dir(t.Context(), tree), call(vmid, "web")); (err == nil) != want {
 			t.Errorf("the entry of guest %s: got %v, want it to be reached: %v", vmid, err, want)
 		}
+	}
+}
+
+func TestWhoeverRemovedAGuestReachesItsEntry(t *testing.T) {
+	tree := pvefs.At(newTree(t))
+	put(t, tree, "user.cfg", "user:ann@pve:1:0::::::\n")
+	inPool := func(name string) []trash.Membership {
+		return []trash.Membership{{File: "user.cfg", Key: "pool", Owner: name}}
+	}
+	cases := map[uint32]struct {
+		entry trash.Entry
+		want  bool
+	}{
+		100: {trash.Entry{Reason: trash.Destroyed, User: "ann@pve", Memberships: inPool("web")}, true},
+		101: {trash.Entry{Reason: trash.Destroyed, User: "ann@pve!ci", Memberships: inPool("web")}, true},
+		102: {trash.Entry{Reason: trash.Destroyed, User: "ann@pve", Memberships: []trash.Membership{{File: "user.cfg", Key: "acl", Owner: "ann@pve", Value: "PVEVMAdmin", Text: "1"}}}, true},
+		103: {trash.Entry{Reason: trash.Destroyed, User: "bob@pve", Memberships: inPool("web")}, false},
+		104: {trash.Entry{Reason: trash.Destroyed, User: "ann@pve", Memberships: inPool("lost")}, false},
+		105: {trash.Entry{Reason: trash.Removed, User: "ann@pve", Memberships: inPool("web")}, false},
+	}
+	d := Domain{Storages: storage.Catalog{Tree: tree, Node: "n1"}}
+	for vmid, c := range cases {
+		add(t, tree, vmid, 0, c.entry, "name: web\n")
+		call := &method.Call{Caller: method.Caller{User: "ann@pve"}, Rights: onPaths{"/pool/web"}, Values: map[string]string{"vmid": fmt.Sprint(vmid)}}
+		answer, err := d.list(t.Context(), call)
+		isListed := slices.ContainsFunc(answer.([]method.Record), func(r method.Record) bool { return r["vmid"] == int64(vmid) && r["memberships"] == nil })
+		if mayChange := d.authorizeChange(call) == nil; err != nil || isListed != c.want || mayChange != c.want {
+			t.Errorf("guest %d: listed %v, may be changed %v (%v); want %v", vmid, isListed, mayChange, err, c.want)
+		}
+	}
+}
+
+func TestAnEntryNamesWhatItsRestoreWouldLack(t *testing.T) {
+	tree := pvefs.At(newTree(t))
+	const kept, freed = "sh:100/vm-100-disk-0.raw", "sh:100/vm-100-disk-1.raw"
+	add(t, tree, 100, 8, trash.Entry{Reason: trash.Destroyed, Volumes: []string{kept}, Days: 7}, "scsi0: "+kept+"\nscsi1: "+freed+"\n")
+	answer, err := Domain{Storages: storage.Catalog{Tree: tree, Node: "n1"}}.list(t.Context(), &method.Call{Rights: method.All{}})
+	if listed, _ := answer.([]method.Record); err != nil || len(listed) != 1 || listed[0]["missing"] != freed {
+		t.Errorf("the list is %v, %v; want %s to be missing", answer, err, freed)
+	}
+	if got := planned(t, tree, "100"); got != "empty 100" {
+		t.Errorf("after the entry's own days the plan is %q", got)
 	}
 }
 

@@ -101,17 +101,27 @@ func (ch Change) keys(option, list string) (keys []string, err error) {
 
 // TakeBack turns what is to be reverted into what is in effect: the values of the
 // settings that wait, empty for one that the running guest does not have. A key that is
-// also set or deleted stays so.
-func (ch *Change) TakeBack(waiting map[string]string) {
+// also set or deleted stays so. onDrive reads the settings of the cloud-init drive, which alone have the password.
+func (ch *Change) TakeBack(waiting map[string]string, onDrive func() (map[string]string, error)) error {
 	for _, key := range ch.Revert {
 		switch value, waits := waiting[key]; {
 		case !waits, ch.Set.Has(key), slices.Contains(ch.Delete, key):
 		case value == "":
 			ch.Delete = append(ch.Delete, key)
+		case key == PasswordKey:
+			settings, err := onDrive()
+			if err != nil {
+				return err
+			}
+			if settings[key] == "" {
+				return Refusal{"revert", "the former cloud-init password is not recorded; set the password again"}
+			}
+			ch.Set.Set(key, settings[key])
 		default:
 			ch.Set.Set(key, value)
 		}
 	}
+	return nil
 }
 
 // Check refuses a change that a configuration cannot take.

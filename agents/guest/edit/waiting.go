@@ -33,3 +33,9 @@ func Waiting(said reconcile.Document) map[string]string {
 	}
 	return waiting
 }
+
+// HiddenPassword stands for the cloud-init password wherever that is shown, and in a status document.
+const HiddenPassword = "**********"
+
+// PasswordKey is the setting that HiddenPassword stands for.
+const PasswordKey = "cipassword"

@@ -111,6 +111,10 @@ func (j Job) Reboot(ctx context.Context, shutDown, start func() error) error {
 	if err := cmp.Or(shutDown(), ctx.Err()); err != nil {
 		return errors.Join(err, j.RepairReboot(ctx))
 	}
+	if j.IsStopRequested() {
+		j.Log.Warnf("%s was not rebooted: it was stopped meanwhile, and stays off", j.Name())
+		return nil
+	}
 	return j.StartAgain(ctx, start)
 }
 

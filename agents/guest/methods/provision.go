@@ -35,6 +35,7 @@ func (d Domain) provisioning() []method.Method {
 		{At: "PUT" + one + "/resize", Tool: "{tool} " + resizes + " <vmid> <disk> <size>", Text: "Increase the size of a disk.", Needs: method.On("/vms/{vmid}", "VM.Config.Disk"),
 			Do: d.Task("resize", Unlocked, resizable), Keys: tasks.ResizeKeys(d.Kind)},
 		d.renumbering(),
+		d.previewing(),
 		{At: "GET" + one + "/feature", Text: "Check whether a guest's disks support snapshots, linked clones or full copies.", Needs: audit(), Do: d.About(feature), Keys: schema.Keys{
 			"feature":  schema.Choice("snapshot", "clone", "copy").Must().Help("The feature to check for."),
 			"snapname": tasks.SnapshotName(),
@@ -79,7 +80,7 @@ func removable(ctx context.Context, a *Asked) error {
 	case err != nil:
 		return err
 	case a.Guest.Main.Bool(a.Domain.Kind, "protection"):
-		return fmt.Errorf("can't remove %s - protection mode enabled", a.Name())
+		return fmt.Errorf("can't remove %s - %w", a.Name(), verbs.ErrProtected)
 	case services.Named(a.sid()) && !a.Bool("purge"):
 		return fmt.Errorf("unable to remove %s - used in HA resources and purge parameter not set", a.Name())
 	case a.Runs(ctx) && !a.Bool("force"):

@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/guest/edit"
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
+	"etcpve/agents/guest/nextstart"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/datacenter"
 	"etcpve/cfs/format/guest"
@@ -103,7 +104,9 @@ func (a *Asked) Change(ctx context.Context) (ch change, err error) {
 			return ch, err
 		}
 	}
-	ch.TakeBack(a.Domain.on(a.Node).Waiting(a.Guest))
+	if err := a.takeBack(&ch.Change); err != nil {
+		return ch, BadSetting(err)
+	}
 	ch.allowed = func(now *guest.Config) error {
 		if digest := a.Values["digest"]; digest != "" && digest != now.Digest {
 			return job.ErrModified
@@ -119,6 +122,13 @@ func (a *Asked) Change(ctx context.Context) (ch change, err error) {
 		return ch, err
 	}
 	return ch, a.authorizeChange(&ch.Change)
+}
+
+// takeBack gives a change the values that its reverted keys have in effect.
+func (a *Asked) takeBack(ch *edit.Change) error {
+	waiting := a.Domain.on(a.Node).Waiting(a.Guest)
+	ch.Revert = nextstart.WithBootDevices(a.Guest.Config, ch.Revert, waiting)
+	return ch.TakeBack(waiting, a.Files().CloudDrive(a.Guest.VMID))
 }
 
 // Set changes settings, and answers when it is done. What only the node of the guest can

@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 
+	"etcpve/agents/guest/view"
 	versions "etcpve/agents/kit/guests/history"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/sample"
@@ -17,13 +19,29 @@ func current(ctx context.Context, a *Asked) (any, error) {
 		return nil, err
 	}
 	samples := a.Domain.on(a.Node).Samples()
-	r := method.Record(a.Domain.Driver.Figures(ctx, a.Node, a.Guest, samples[a.Guest.VMID], true))
+	r := method.Record(a.Domain.Driver.Figures(ctx, a.Node, a.withSizeInEffect(), samples[a.Guest.VMID], true))
 	maps.Copy(r, a.Domain.Driver.Abilities(a.Guest))
 	r.Put("uid", a.Guest.Main.Identity().UID)
 	if a.Domain.Care != nil {
 		r["ha"] = a.Domain.Care(a.sid())
 	}
 	return r, nil
+}
+
+// withSizeInEffect returns the guest with the memory and the CPUs that it runs with, and not those that wait for a restart.
+func (a *Asked) withSizeInEffect() view.Guest {
+	g := a.Guest
+	g.Config = g.Clone()
+	for key, value := range a.Domain.on(a.Node).Waiting(a.Guest) {
+		switch {
+		case !slices.Contains([]string{"memory", "swap", "balloon", "cores", "sockets", "vcpus"}, key):
+		case value == "":
+			g.Main.Delete(key)
+		default:
+			g.Main.Set(key, value)
+		}
+	}
+	return g
 }
 
 // history is what a guest took; every node has it.

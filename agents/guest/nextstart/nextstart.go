@@ -144,7 +144,7 @@ func isBootDevice(key string, settings map[string]string) bool {
 // WithWholeMoves adds to some pending keys the other keys of their moves, so that a revert takes
 // back no half of one. waiting has the values in effect of all pending keys.
 func WithWholeMoves(c *guest.Config, keys []string, waiting map[string]string) []string {
-	wanted, all := c.NextStart(), slices.Clone(keys)
+	wanted, all := c.NextStart(), WithBootDevices(c, keys, waiting)
 	moves := func(from, to string) bool {
 		id := attachedResource(c.Kind, from, waiting[from]).id
 		_, waits := waiting[to]
@@ -161,9 +161,25 @@ func WithWholeMoves(c *guest.Config, keys []string, waiting map[string]string) [
 	wantedBoot := map[string]string{"boot": wanted.Get("boot"), "bootdisk": wanted.Get("bootdisk")}
 	movesBootDevice := len(all) > len(keys) &&
 		slices.ContainsFunc(all, func(key string) bool { return isBootDevice(key, waiting) || isBootDevice(key, wantedBoot) })
+	returnsBootDevice := slices.ContainsFunc(all, func(key string) bool { return isBootDevice(key, waiting) && !wanted.Has(key) })
 	for _, boot := range bootKeys {
-		if _, waits := waiting[boot]; waits && movesBootDevice && !slices.Contains(all, boot) {
+		if _, waits := waiting[boot]; waits && (movesBootDevice || returnsBootDevice) && !slices.Contains(all, boot) {
 			all = append(all, boot)
+		}
+	}
+	return all
+}
+
+// WithBootDevices adds to some pending keys the devices whose removal waits, if the keys have the boot order that names them.
+func WithBootDevices(c *guest.Config, keys []string, waiting map[string]string) []string {
+	all := slices.Clone(keys)
+	if !slices.ContainsFunc(bootKeys, func(boot string) bool { return slices.Contains(keys, boot) }) {
+		return all
+	}
+	wanted := c.NextStart()
+	for _, key := range slices.Sorted(maps.Keys(waiting)) {
+		if isBootDevice(key, waiting) && !wanted.Has(key) && !slices.Contains(all, key) {
+			all = append(all, key)
 		}
 	}
 	return all

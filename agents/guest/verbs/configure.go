@@ -41,7 +41,9 @@ func (j Work) Configure(ctx context.Context) error {
 	}
 	waiting := edit.Waiting(j.Said(j.VMID))
 	change.Revert = nextstart.WithWholeMoves(c, change.Revert, waiting)
-	change.TakeBack(waiting)
+	if err := change.TakeBack(waiting, j.CloudDrive(j.VMID)); err != nil {
+		return err
+	}
 	if err := errors.Join(change.Check(c), j.CheckHook(change.Set.Get("hookscript")), joined); err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package verbs
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -22,39 +23,48 @@ func StillRunning(kind layout.Kind, vmid uint32) error {
 	return fmt.Errorf("VM %d is running - destroy failed", vmid)
 }
 
+// ErrProtected is in the refusal to destroy a guest whose setting protection is on.
+var ErrProtected = errors.New("protection mode enabled")
+
+// checkDestroy refuses to destroy a guest, and returns whether it has to be stopped first.
+func (j Work) checkDestroy(ctx context.Context, c *guest.Config) (running bool, err error) {
+	if c.Main.Bool(j.Kind, "protection") {
+		return false, fmt.Errorf("can't remove %s - %w", j.Name(), ErrProtected)
+	}
+	running, err = j.Running(ctx, j.VMID)
+	if err == nil && running && !j.Bool("force") {
+		err = StillRunning(j.Kind, j.VMID)
+	}
+	if err != nil {
+		return false, err
+	}
+	managed, err := j.HighlyAvailable(ctx, j.VMID)
+	if err != nil {
+		return false, err
+	}
+	if managed && !j.Bool("purge") {
+		return false, fmt.Errorf("unable to remove %s - used in HA resources and purge parameter not set", j.Name())
+	}
+	if !j.Bool("purge") {
+		if err := j.Replicated(ctx); err != nil {
+			return false, err
+		}
+	}
+	spared, err := j.takenOut(c)
+	if err != nil {
+		return false, err
+	}
+	return running, j.basesFree(ctx, slices.Values(volumesExcept(c, spared)))
+}
+
 // Destroy removes a stopped guest with its volumes, apart from those that were taken out of its file.
 func (j Work) Destroy(ctx context.Context) error {
 	c, err := j.Unlocked(ctx)
 	if err != nil {
 		return err
 	}
-	if c.Main.Bool(j.Kind, "protection") {
-		return fmt.Errorf("can't remove %s - protection mode enabled", j.Name())
-	}
-	running, err := j.Running(ctx, j.VMID)
-	if err == nil && running && !j.Bool("force") {
-		err = StillRunning(j.Kind, j.VMID)
-	}
+	running, err := j.checkDestroy(ctx, c)
 	if err != nil {
-		return err
-	}
-	managed, err := j.HighlyAvailable(ctx, j.VMID)
-	if err != nil {
-		return err
-	}
-	if managed && !j.Bool("purge") {
-		return fmt.Errorf("unable to remove %s - used in HA resources and purge parameter not set", j.Name())
-	}
-	if !j.Bool("purge") {
-		if err := j.Replicated(ctx); err != nil {
-			return err
-		}
-	}
-	spared, err := j.takenOut(c)
-	if err != nil {
-		return err
-	}
-	if err := j.basesFree(ctx, slices.Values(volumesExcept(c, spared))); err != nil {
 		return err
 	}
 	if running {
@@ -85,10 +95,12 @@ func (j Work) remove(ctx context.Context, c *guest.Config) error {
 	if err != nil {
 		return err
 	}
-	if days, err := trash.Dir(ctx, j.Tree).Days(); err != nil {
+	days, isOptional, err := trash.Dir(ctx, j.Tree).DaysOfDestroyed(j.Bool("trash"))
+	if err != nil {
 		return err
-	} else if days > 0 {
-		return j.moveToTrash(ctx, c, days, spared)
+	}
+	if days > 0 {
+		return j.moveToTrash(ctx, c, days, isOptional, spared)
 	}
 	unreferenced, err := j.unreferenced(ctx, c)
 	if err != nil {

@@ -26,15 +26,16 @@ func (j Work) HighlyAvailable(ctx context.Context, vmid uint32) (bool, error) {
 // lead to it. With purge, it also takes the guest out of HA, of backup jobs and of replication.
 func (j Work) removeReferences(ctx context.Context) (err error) {
 	for _, file := range attachment.SharedFiles() {
-		if j.removesReferencesIn(file) {
+		if RemovesReferencesIn(file, j.Bool("purge")) {
 			err = errors.Join(err, j.revise(ctx, file, func(text string) string { return attachment.Without(file, text, j.VMID) }))
 		}
 	}
 	return err
 }
 
-func (j Work) removesReferencesIn(file string) bool {
-	return j.Bool("purge") || attachment.GrantsAccess(file)
+// RemovesReferencesIn reports whether destroying a guest takes it out of a shared file.
+func RemovesReferencesIn(file string, purge bool) bool {
+	return purge || attachment.GrantsAccess(file)
 }
 
 // Replicated refuses to remove a guest that is replicated.

@@ -82,6 +82,10 @@ func (j Work) checkRenumber(ctx context.Context, newID uint32) error {
 	if err := j.checkVacant(ctx, newID); err != nil {
 		return err
 	}
+	return j.checkRenames(ctx, c, newID)
+}
+
+func (j Work) checkRenames(ctx context.Context, c *guest.Config, newID uint32) error {
 	volumes, err := j.volumesToRename(ctx, c, newID)
 	for _, volume := range volumes {
 		if err == nil {

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"etcpve/agents/guest/job"
 	"etcpve/agents/storage"
 	"etcpve/cfs/format/guest"
@@ -20,15 +22,9 @@ func (j Work) Resize(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	v, err := drive(c, j.Text("disk"))
-	if err == nil {
-		err = j.Fresh(c)
-	}
+	v, err := j.resizable(ctx, c)
 	if err != nil {
 		return err
-	}
-	if err := j.CheckOwner(ctx, v.Volume, storage.Grow); err != nil {
-		return fmt.Errorf("can't resize '%s': %w", v.Volume, err)
 	}
 	before, err := j.Catalog.Size(ctx, v.Volume)
 	if err != nil {
@@ -56,6 +52,37 @@ func (j Work) Resize(ctx context.Context) error {
 		}
 	}
 	return j.noteSize(ctx, v, bytes)
+}
+
+// resizable returns the disk that is to grow, unless it cannot.
+func (j Work) resizable(ctx context.Context, c *guest.Config) (guest.Volume, error) {
+	v, err := drive(c, j.Text("disk"))
+	if err == nil {
+		err = j.Fresh(c)
+	}
+	if err != nil {
+		return v, err
+	}
+	if err := j.CheckOwner(ctx, v.Volume, storage.Grow); err != nil {
+		return v, fmt.Errorf("can't resize '%s': %w", v.Volume, err)
+	}
+	if j.isImmutableBase(ctx, v.Volume) {
+		return v, fmt.Errorf("can't resize '%s': it is the read-only base of a template; resize the disk of a clone instead", v.Volume)
+	}
+	return v, nil
+}
+
+// isImmutableBase reports whether a volume is a base in a file that not even root can write.
+func (j Work) isImmutableBase(ctx context.Context, volume string) bool {
+	at, err := j.Catalog.Locate(volume)
+	if _, hasFiles := at.Plugin.(storage.Locator); err != nil || !hasFiles || !at.Volume.IsBase {
+		return false
+	}
+	isImmutable, _ := storage.Inspect(ctx, j.Catalog, volume, func(context.Context) (bool, error) { // the resize reports a storage that fails
+		path, err := at.Plugin.Path(at.Config, at.Volume, "")
+		return err == nil && errors.Is(unix.Access(path, unix.W_OK), unix.EPERM), err
+	})
+	return isImmutable
 }
 
 // hasMountedFileSystem reports whether a running container has a disk, whose file system may be smaller than the volume.

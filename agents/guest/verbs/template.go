@@ -20,17 +20,21 @@ func (j Work) Template(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := j.checkTemplate(ctx, c); err != nil {
+		return err
+	}
+	j.LogHostPaths(c.Main, "will be shared by all clones")
+	return j.toTemplate(ctx)
+}
+
+func (j Work) checkTemplate(ctx context.Context, c *guest.Config) error {
 	disks := j.toConvert(c)
 	if c.Main.Bool(j.Kind, "template") && j.Text("disk") == "" {
 		if disks = j.convertible(disks); len(disks) == 0 {
 			return errors.New("you can't convert a template to a template")
 		}
 	}
-	if err := j.checkConversion(ctx, c, disks); err != nil {
-		return err
-	}
-	j.LogHostPaths(c.Main, "will be shared by all clones")
-	return j.toTemplate(ctx)
+	return j.checkConversion(ctx, c, disks)
 }
 
 // checkConversion refuses to make bases of some disks of a guest.

@@ -11,7 +11,7 @@ import (
 )
 
 // moveToTrash destroys a guest so that it can be restored. It may be repeated.
-func (j Work) moveToTrash(ctx context.Context, c *guest.Config, days int, spared []string) error {
+func (j Work) moveToTrash(ctx context.Context, c *guest.Config, days int, isRequested bool, spared []string) error {
 	bin := trash.Dir(ctx, j.Tree)
 	text, err := j.Read(ctx, j.Path(j.VMID))
 	if err != nil {
@@ -25,9 +25,12 @@ func (j Work) moveToTrash(ctx context.Context, c *guest.Config, days int, spared
 	err = j.Tree.Retry(ctx, func() (err error) {
 		g := layout.Guest{VMID: j.VMID, Node: j.Node, Kind: j.Kind}
 		e, err = bin.KeepDestroyed(g, text, trash.Author{Name: j.User(), Time: time.Now()}, func(e *trash.Entry) {
+			if isRequested {
+				e.Days = days
+			}
 			e.Volumes = slices.Compact(slices.Sorted(slices.Values(append(e.Volumes, unreferenced...))))
 			e.Volumes = slices.DeleteFunc(e.Volumes, func(volume string) bool { return slices.Contains(spared, volume) })
-			e.Memberships = slices.DeleteFunc(e.Memberships, func(m trash.Membership) bool { return !j.removesReferencesIn(m.File) })
+			e.Memberships = slices.DeleteFunc(e.Memberships, func(m trash.Membership) bool { return !RemovesReferencesIn(m.File, j.Bool("purge")) })
 		})
 		return err
 	})

@@ -11,13 +11,10 @@ import (
 	"etcpve/cfs/layout"
 )
 
-// hidden is shown in place of a password.
-const hidden = "**********"
-
 // Value is a setting as it may be shown.
 func Value(s *guest.Section, key string) string {
-	if key == "cipassword" && s.Has(key) {
-		return hidden
+	if key == edit.PasswordKey && s.Has(key) {
+		return edit.HiddenPassword
 	}
 	return s.Get(key)
 }

@@ -163,7 +163,9 @@ func configure(ctx context.Context, j job.Job) error {
 	if err != nil {
 		return err
 	}
-	change.TakeBack(edit.Waiting(j.Said(j.VMID)))
+	if err := change.TakeBack(edit.Waiting(j.Said(j.VMID)), j.CloudDrive(j.VMID)); err != nil {
+		return err
+	}
 	w := Of(j)
 	if err := errors.Join(change.Check(c), w.CheckHook(change.Set.Get("hookscript"))); err != nil {
 		return err

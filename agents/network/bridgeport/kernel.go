@@ -124,12 +124,22 @@ func around(first, last, without uint16) (ranges []vlanRange) {
 	return ranges
 }
 
-// target is the bridge a link has to be a port of: the one its NIC names, or the
-// one for its VLAN where that bridge does not filter.
-func target(bridge *netlink.Bridge, p Port) (*netlink.Bridge, error) {
-	if filters(bridge) || p.Tag == 0 && p.Trunks == "" {
-		return bridge, nil
+// CheckVLANs returns why a kernel bridge cannot carry the tag or the trunks of a port. It changes nothing,
+// and has nothing against a bridge that does not exist yet.
+func CheckVLANs(p Port) error {
+	link, err := find(p.Bridge)
+	if bridge, isKernel := link.(*netlink.Bridge); isKernel && needsVLANBridge(bridge, p) {
+		_, err = vlanUplinks(bridge, p)
 	}
+	return err
+}
+
+func needsVLANBridge(bridge *netlink.Bridge, p Port) bool {
+	return !filters(bridge) && (p.Tag != 0 || p.Trunks != "")
+}
+
+// vlanUplinks returns the ports on which a bridge that does not filter can have the VLAN of a port.
+func vlanUplinks(bridge *netlink.Bridge, p Port) ([]netlink.Link, error) {
 	if p.Trunks != "" {
 		return nil, fmt.Errorf("bridge '%s' is not VLAN-aware, so trunks cannot be set", p.Bridge)
 	}
@@ -140,6 +150,19 @@ func target(bridge *netlink.Bridge, p Port) (*netlink.Bridge, error) {
 	out := uplinks(all, bridge.Index)
 	if len(out) == 0 {
 		return nil, fmt.Errorf("bridge '%s' is not VLAN-aware and has no physical port, so tag %d cannot be set", p.Bridge, p.Tag)
+	}
+	return out, nil
+}
+
+// target is the bridge a link has to be a port of: the one its NIC names, or the
+// one for its VLAN where that bridge does not filter.
+func target(bridge *netlink.Bridge, p Port) (*netlink.Bridge, error) {
+	if !needsVLANBridge(bridge, p) {
+		return bridge, nil
+	}
+	out, err := vlanUplinks(bridge, p)
+	if err != nil {
+		return nil, err
 	}
 	tag := strconv.Itoa(p.Tag)
 	link, err := ensure(&netlink.Bridge{LinkAttrs: named(p.Bridge + "v" + tag)})

@@ -37,6 +37,8 @@ func TestGoldenMethods(t *testing.T) {
 		"DELETE /etcpve/nodes/{node}/qemu/{vmid}":        "the browser cannot delete a file",
 		"GET /etcpve/nodes/{node}/qemu/{vmid}/placement": "migration, HA and drains share one check",
 		"POST /etcpve/nodes/{node}/qemu/{vmid}/renumber": "a guest can change its VMID",
+		"GET /etcpve/nodes/{node}/qemu/{vmid}/preview":   "a dialog knows what the task will do",
+		"DELETE /nodes/{node}/qemu/{vmid}: trash":        "the web interface removes guests to the trash",
 		"POST /nodes/{node}/qemu: delete-first":          "Proxmox VE always deletes first",
 		"POST /nodes/{node}/qemu: use":                   "a key of our own",
 		"POST /nodes/{node}/qemu: after":                 "likewise",

@@ -2,6 +2,8 @@ package verbs
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"testing"
 
 	"etcpve/agents/backup"
@@ -58,4 +60,24 @@ func TestAVMThatATaskShutsDownForItsWork(t *testing.T) {
 		}
 		n.until("the VM is off", func() bool { _, runs, _ := n.Process(100); return !runs })
 	}
+}
+
+func TestAStopDuringARebootLeavesTheVMOff(t *testing.T) {
+	n := newNode(t)
+	n.do(Create, 100, blank()...)
+	n.do(Start, 100)
+	ended := make(chan string, 1)
+	go func() {
+		log, err := n.task(Reboot, 100)
+		ended <- fmt.Sprint(log, err)
+	}()
+	n.until("the task has noted its write", func() bool {
+		f, _ := task.Find(n.Tree, "n1", "power-written", power.LastWrite(n.Tree, 100))
+		return f.Name != ""
+	})
+	n.do(Stop, 100, "overrule-shutdown", "1")
+	if log := <-ended; !strings.Contains(log, "was not rebooted") || !power.IsOff(n.Tree, 100) {
+		t.Errorf("the reboot has to leave the VM off and say so:\n%s", log)
+	}
+	n.status(100, "stopped")
 }

@@ -78,3 +78,28 @@ func TestADiskThatWasTakenOutIsSparedAfterAMove(t *testing.T) {
 	n.do(Destroy, 100)
 	n.volumes("other", 100, "100/vm-100-disk-0.raw")
 }
+
+func TestTheTrashKeepsAGuestOnRequestUnlessTrashDaysDecides(t *testing.T) {
+	for _, c := range []struct {
+		options, request string
+		wantDays         int
+	}{{"", "0", 0}, {"", "1", 7}, {"trash-days: 0\n", "1", 0}, {"trash-days: 2\n", "0", 2}, {"trash-days: 2\n", "1", 2}} {
+		n := newNode(t)
+		n.must(n.Write(t.Context(), "datacenter.cfg", c.options))
+		n.do(Create, 100, blank("scsi0", "local:0.01")...)
+		n.do(Destroy, 100, "trash", c.request)
+		bin := trash.Of(view.Of(n.Tree))
+		entries, e1 := bin.Entries(100)
+		days, e2 := bin.Days()
+		n.must(errors.Join(e1, e2))
+		_, err := n.Catalog.LookUp(t.Context(), "local:100/vm-100-disk-0.raw")
+		if isKept := c.wantDays > 0; (err == nil) != isKept || (len(entries) == 1) != isKept {
+			t.Fatalf("%+v: got the entries %v, and looking up the disk gives %v", c, entries, err)
+		}
+		for _, e := range entries {
+			if at, expires := e.Expires(days); !expires || at.Sub(e.Time) != time.Duration(c.wantDays)*24*time.Hour {
+				t.Errorf("%+v: the entry expires after %s (%v)", c, at.Sub(e.Time), expires)
+			}
+		}
+	}
+}

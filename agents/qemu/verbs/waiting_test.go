@@ -148,6 +148,34 @@ func TestAMoveByCommandsWaitsAndIsRevertedWhole(t *testing.T) {
 	n.has(100, "scsi0: "+disk, "boot: order=scsi0", "!sata0", "!unused")
 }
 
+func TestRevertingADetachBringsTheBootOrderBack(t *testing.T) {
+	n := newNode(t)
+	n.do(Create, 100, blank("sata0", "local:0.01", "scsi0", "local:0.01", "ide2", "none,media=cdrom", "boot", "order=sata0;scsi0;ide2")...)
+	n.do(Start, 100)
+	for _, key := range []string{"sata0", "boot"} {
+		n.do(Configure, 100, "delete", "sata0")
+		n.has(100, "boot: order=scsi0;ide2", "unused0: ")
+		n.do(Configure, 100, "revert", key)
+		n.has(100, "sata0: local:100/", "boot: order=sata0;scsi0;ide2", "!unused")
+		n.until("that nothing waits", func() bool { return n.Said(100).State == "applied" })
+	}
+	n.do(Configure, 100, "delete", "scsi0")
+	n.until("that the order follows the unplugged disk", func() bool { return n.Said(100).State == "applied" })
+}
+
+func TestRevertingAPasswordBringsTheFormerOneBack(t *testing.T) {
+	n := newNode(t)
+	const former = "$5$salt$former"
+	n.do(Create, 100, blank("ide2", "local:cloudinit", "cipassword", former)...)
+	n.do(Start, 100)
+	n.do(Configure, 100, "cipassword", "$5$salt$other")
+	if said := n.said(100); !strings.Contains(said, "current: cipassword: ***") || strings.Contains(said, former) {
+		t.Errorf("the status has to say that a password is in effect, and not which:\n%s", said)
+	}
+	n.do(Configure, 100, "revert", "cipassword")
+	n.has(100, "cipassword: "+former)
+}
+
 func TestAForcedRemovalDeletesTheDiskAfterItsUnplug(t *testing.T) {
 	n := newNode(t)
 	n.do(Create, 100, blank("scsi1", "local:0.01", "sata0", "local:0.01")...)

@@ -100,6 +100,8 @@ func (d domain) volumes() []method.Method {
 			"notes":     schema.Text().Help("Notes for the backup. They may have several lines."),
 			"protected": schema.Bool().Help("Protect the backup from deletion and pruning."),
 		})},
+		{At: "GET /etcpve/nodes/{node}/storage/{storage}/removal", Text: "Show why deleting a volume would be refused, and how long the trash would keep it.", OnNode: true, Do: d.previewFree,
+			Needs: method.On("/storage/{storage}", "Datastore.Allocate"), Keys: schema.Keys{"volume": schema.Text().Must().Help("Volume ID, in the form STORAGE:NAME.")}},
 		{At: "DELETE" + one + "/content/{volume...}", Tool: "pvesm free <volume>", Text: "Delete a volume.", OnNode: true, Do: d.free, Keys: named.With(schema.Keys{
 			"delay": schema.Integer().Min(1).Max(30).Help("Seconds to wait for the task to finish before returning its ID. The command-line tool always waits until the end."),
 		})},

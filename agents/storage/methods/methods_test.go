@@ -61,6 +61,8 @@ func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
 
 		"GET /nodes/{node}/storage/{storage}/prunebackups: with-next": "a dialog lists what a backup would prune",
 
+		"GET /etcpve/nodes/{node}/storage/{storage}/removal": "a dialog knows what a removal will do",
+
 		"GET /etcpve/cloud-images":                                "cloud images have names",
 		"POST /etcpve/nodes/{node}/storage/{storage}/cloud-image": "cloud images have names",
 	}
@@ -114,6 +116,29 @@ func TestStoragesAreDefined(t *testing.T) {
 	}
 	if text, err := os.ReadFile(tree.Mount.Path("priv/ceph/two.keyring")); err == nil && strings.Contains(string(text), "root:") {
 		t.Errorf("%s", text)
+	}
+}
+
+func TestVolumesKnowTheTrashAndTheirUsers(t *testing.T) {
+	tree, s := serve(t)
+	tree.Put("storage.cfg", "dir: one\n\tpath "+tree.Mount.Path("one")+"\n\tcontent images\n")
+	tree.Put("datacenter.cfg", "trash-days: 3\n")
+	for _, name := range []string{"100/vm-100-disk-0.raw", "101/vm-101-disk-0.raw", "101/vm-101-state-old.raw"} {
+		tree.Put("one/images/"+name, strings.Repeat("x", 512))
+	}
+	tree.Put("nodes/n1/qemu-server/101.conf", "cores: 1\n[old]\nvmstate: one:101/vm-101-state-old.raw\n")
+	tree.Put(".trash/100/20270101-000000.info", "reason: destroyed\ntime: 2027-01-01T00:00:00Z\nnode: n1\ntype: qemu\nstate: stored\nvolume: one:100/vm-100-disk-0.raw\n")
+	tree.Put(".trash/100/20270101-000000.conf", "name: web\n")
+	const removal = "/etcpve/nodes/n1/storage/one/removal?volume=one:"
+	for path, want := range map[string]string{
+		"/nodes/n1/storage/one/content?vmid=100": `"trash":"20270101-000000","trash-name":"web"`,
+		removal + "100/vm-100-disk-0.raw":        `{"trash-days":0}`,
+		removal + "101/vm-101-disk-0.raw":        `{"trash-days":3}`,
+		removal + "101/vm-101-state-old.raw":     `guest 101 needs it for the snapshot 'old'`,
+	} {
+		if _, body := s.Ask("GET", "/api2/json"+path, resttest.Root, nil); !strings.Contains(body, want) {
+			t.Errorf("%s: got %s, want %s", path, body, want)
+		}
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"etcpve/agents/storage/prune"
 	"etcpve/agents/storage/series"
 	"etcpve/cfs/format/contenttype"
+	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/format/view"
 )
@@ -78,6 +79,8 @@ func (d domain) content(ctx context.Context, c *method.Call) (any, error) {
 		tree = tree.OnlyGuest(uint32(vmid))
 	}
 	guests := series.Report{View: tree}
+	bin := trash.Of(tree)
+	deleted, _ := bin.VMIDs() // a trash that cannot be read marks nothing, and a removal looks again
 	for _, i := range found {
 		if content != general && content != contenttype.OfVolume(i.Content, i.Name) {
 			continue
@@ -89,10 +92,43 @@ func (d domain) content(ctx context.Context, c *method.Call) (any, error) {
 			if isOfFormerGuest(i, &guests) {
 				r["former"] = 1
 			}
+			if err == nil && slices.Contains(deleted, i.VMID) {
+				d.markTrash(r, bin, at)
+			}
 			all = append(all, r)
 		}
 	}
 	return all, nil
+}
+
+// markTrash adds the trash entry that lists a volume, and the name that its guest had.
+func (d domain) markTrash(r method.Record, bin trash.Bin, at storage.Located) {
+	entries, _ := d.InTrash(at) // the list of the trash warns of damaged entries
+	if len(entries) > 0 {
+		r["trash"] = entries[0].Name
+		r.Put("trash-name", bin.NameOf(entries[0]))
+	}
+}
+
+// previewFree says why free would refuse a volume, and whether the volume would go to the trash.
+func (d domain) previewFree(ctx context.Context, c *method.Call) (any, error) {
+	id, err := name(c)
+	if err != nil {
+		return nil, err
+	}
+	at, err := d.Locate(id)
+	if err != nil {
+		return nil, err
+	}
+	days, err := d.TrashDays(ctx, id)
+	if d.IsInTrash(id) {
+		days = 0
+	}
+	r := method.Record{"trash-days": days}
+	if obstacle := d.CheckRemove(ctx, at); obstacle != nil {
+		r["obstacle"] = obstacle.Error()
+	}
+	return r, err
 }
 
 // isOfFormerGuest reports whether a backup is not known to be of the guest that has its VMID now.

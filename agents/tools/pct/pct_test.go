@@ -15,6 +15,8 @@ func TestPageAndCompletionAreOfTheTable(t *testing.T) { clitest.Generated(t, New
 // TestGoldenCommands compares the whole table with that of Proxmox VE.
 func TestGoldenCommands(t *testing.T) {
 	clitest.Check(t, New(Node{}), map[string]string{
+		"destroy: --trash is no option of Proxmox VE": "which has no trash",
+
 		"renumber": "a guest can change its VMID",
 		"log":      "what single programs print",
 		"update":   "Proxmox VE cannot update an image",

@@ -13,6 +13,8 @@ func TestGoldenCommands(t *testing.T) {
 		"import: --bridge is no option of Proxmox VE":       "the source's networks get bridges",
 		"import: --unique is no option of Proxmox VE":       "MAC addresses can be kept",
 
+		"destroy: --trash is no option of Proxmox VE": "which has no trash",
+
 		"renumber": "a guest can change its VMID",
 		"create: --use is no option of Proxmox VE":   "a key of our own",
 		"create: --after is no option of Proxmox VE": "likewise",

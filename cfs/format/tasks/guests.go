@@ -79,6 +79,7 @@ func createKeys(kind layout.Kind) schema.Keys {
 func destroyKeys() schema.Keys {
 	return schema.Keys{
 		"purge":                      schema.Bool().Help("Also remove the guest from HA and from backup jobs."),
+		"trash":                      schema.Bool().Else(0).Help("Keep the guest and its volumes in the trash for seven days. If trash-days is set in datacenter.cfg, that decides instead."),
 		"destroy-unreferenced-disks": schema.Bool().Help("Also delete volumes that belong to this VMID but are not referenced in the configuration."),
 	}
 }

@@ -47,6 +47,7 @@ func (d Domain) Table() []method.Method {
 	anyZone := schema.Keys{"zone": schema.Text().Must().Help("Name of the SDN zone.")} // localnetwork has more than 8 letters
 	zone, fabric := method.On("/sdn/zones/{zone}", "SDN.Audit"), method.On("/sdn/fabrics/{fabric}", "SDN.Audit")
 	return method.Table(names,
+		d.tagCheck(),
 		method.Method{At: at, Text: "List the API paths for the state of SDN on a node.", OnNode: true, Below: "name"},
 		method.Method{At: at + "/zones", Text: "List the SDN zones of a node with their status.", OnNode: true, Do: d.zones, Below: "zone", Columns: "zone status"},
 		method.Method{At: at + "/zones/{zone}", Text: "List the API paths for a zone on a node.", Needs: zone, Below: "subdir"},

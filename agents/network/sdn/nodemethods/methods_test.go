@@ -67,6 +67,13 @@ func TestAUserSeesOnlyTheirZone(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", path, got, want)
 		}
 	}
+	for bridge, want := range map[string]string{"aa": `{"obstacle":"vm vlans are not allowed on vnet aa"}`, "cc": "denied /sdn/zones/other/cc"} {
+		c := call()
+		c.Values = schema.Values{"bridge": bridge, "tag": "5"}
+		if got := show(method.Use(t.Context(), d.Table(), "GET", "/etcpve/nodes/n1/vlan-check", c)); got != want {
+			t.Errorf("a tag on %s: got %s, want %s", bridge, got, want)
+		}
+	}
 	if got, want := show(d.VNets(call())), `[{"active":1,"iface":"aa","type":"vnet"},{"active":1,"iface":"bb","type":"vnet"}]`; got != want {
 		t.Errorf("got the interfaces %s, want %s", got, want)
 	}

@@ -120,6 +120,7 @@ func Plan(running, desired cmdline.Config, live Live) (actions []Action, pending
 		}
 	}
 	p.balloon()
+	p.holdBootOrder()
 	slices.SortStableFunc(p.actions, func(a, b Action) int { return order(a) - order(b) })
 	return p.actions, p.pending
 }
@@ -201,6 +202,24 @@ func (p *planner) key(key string) {
 	default:
 		p.wait(key, needsRestart)
 	}
+}
+
+// holdBootOrder keeps a boot order in effect until the devices that it names have left the VM. Reverting
+// a removal that waits can then bring the order back too.
+func (p *planner) holdBootOrder() {
+	p.actions = slices.DeleteFunc(p.actions, func(a Action) bool {
+		if a.Do != Boot {
+			return false
+		}
+		devices := strings.FieldsFunc(p.running[a.Key], func(r rune) bool { return strings.ContainsRune("=;, ", r) })
+		i := slices.IndexFunc(devices, func(key string) bool {
+			return p.running[key] != "" && p.desired[key] == ""
+		})
+		if i >= 0 {
+			p.wait(a.Key, "waits for the removal of %s", devices[i])
+		}
+		return i >= 0
+	})
 }
 
 // balloon asks the guest for the configured size when that is another than was

@@ -126,10 +126,26 @@ func TestTakeBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ch.TakeBack(edit.Waiting(said))
+	if err := ch.TakeBack(edit.Waiting(said), nil); err != nil {
+		t.Fatal(err)
+	}
 	config, _ := guest.Parse(layout.QEMU, 100, "cores: 2\nmemory: 64\nsata1: none,media=cdrom\n[PENDING]\nmemory: 128\n")
 	if _, err := ch.Apply(config, func(string, string) error { return nil }); err != nil || config.Text() != "cores: 1\nmemory: 64\n" {
 		t.Errorf("%v %q", err, config.Text())
+	}
+}
+
+func TestAPasswordIsTakenBackFromTheDriveOrNotAtAll(t *testing.T) {
+	waiting := map[string]string{"cipassword": edit.HiddenPassword}
+	for _, onDrive := range []string{"$5$old", ""} {
+		ch, err := read("revert cipassword")
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = ch.TakeBack(waiting, func() (map[string]string, error) { return map[string]string{"cipassword": onDrive}, nil })
+		if got := ch.Set.Get("cipassword"); got != onDrive || len(ch.Delete) > 0 || (err != nil) != (onDrive == "") {
+			t.Errorf("with %q on the drive: sets %q, deletes %v, error %v", onDrive, got, ch.Delete, err)
+		}
 	}
 }
 

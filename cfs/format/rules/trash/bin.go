@@ -303,6 +303,26 @@ func (b Bin) Days() (int, error) {
 	return max(days, 0), err
 }
 
+// RequestedDays is how long the trash keeps a guest on request.
+const RequestedDays = 7
+
+// DaysOfDestroyed returns how long the trash keeps a guest that is destroyed now, and whether a request decides
+// that. It does unless trash-days is set, be it to 0.
+func (b Bin) DaysOfDestroyed(isRequested bool) (days int, isOptional bool, err error) {
+	c, err := b.View.Datacenter()
+	if err != nil {
+		return 0, false, err
+	}
+	if c.Get("trash-days") != "" {
+		days, err = b.Days()
+		return days, false, err
+	}
+	if isRequested {
+		days = RequestedDays
+	}
+	return days, true, nil
+}
+
 // Runs reports whether a guest may be running on some node, with or without its file.
 func (b Bin) Runs(vmid uint32) bool {
 	r, err := holding.Read(b.View, vmid)

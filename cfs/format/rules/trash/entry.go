@@ -8,6 +8,7 @@
 package trash
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -23,7 +24,7 @@ type Reason string
 // The reasons. Only Destroyed and VolumeRemoved expire.
 const (
 	Removed       Reason = "removed"   // the guest's file was deleted
-	Destroyed     Reason = "destroyed" // by a task, with trash-days set
+	Destroyed     Reason = "destroyed" // by a task, with trash-days set or on request
 	Moved         Reason = "moved"     // the file was renamed to another VMID
 	VolumeRemoved Reason = "volume"    // one volume
 )
@@ -70,6 +71,7 @@ type Entry struct {
 	Copies       []attachment.Copy // that replication has made of the volumes
 	Obsolete     bool              // the volume is the copy of a guest that is gone for good
 	NeverExpires bool              // the operator had taken the volume out of a destroyed guest's file
+	Days         int               // how long it is kept while trash-days is not set
 }
 
 // DirOf returns the directory with the entries of a VMID.
@@ -86,12 +88,13 @@ func (e Entry) ConfigPath() string { return e.file(configEnding) }
 // FirewallPath is where the entry keeps the guest's firewall file, if it had one.
 func (e Entry) FirewallPath() string { return e.file(firewallEnding) }
 
-// Expires returns when the entry's volumes are freed, given trash-days. Without that
-// setting, and for a guest whose file was only deleted or renamed, they never are.
+// Expires returns when the entry's volumes are freed, given trash-days. Without that setting or days
+// of its own, and for a guest whose file was only deleted or renamed, they never are.
 func (e Entry) Expires(days int) (at time.Time, expires bool) {
 	if e.Obsolete {
 		return e.Time, true
 	}
+	days = cmp.Or(days, e.Days)
 	return e.Time.Add(time.Duration(days) * 24 * time.Hour), days > 0 && !e.NeverExpires && (e.Reason == Destroyed || e.Reason == VolumeRemoved)
 }
 
@@ -121,6 +124,9 @@ func (e Entry) String() string {
 	}
 	if e.NeverExpires {
 		line("never-expires", "1")
+	}
+	if e.Days > 0 {
+		line("days", strconv.Itoa(e.Days))
 	}
 	for _, c := range e.Copies {
 		line(map[bool]string{false: "copy", true: "kept-copy"}[c.Kept], c.Node+" "+c.Volume)
@@ -176,6 +182,8 @@ func (e *Entry) set(key, value string) (err error) {
 		e.Obsolete = value == "1"
 	case "never-expires":
 		e.NeverExpires = value == "1"
+	case "days":
+		e.Days, err = strconv.Atoi(value)
 	case "copy", "kept-copy":
 		node, volume, _ := strings.Cut(value, " ")
 		e.Copies = append(e.Copies, attachment.Copy{Node: node, Volume: volume, Kept: key == "kept-copy"})

@@ -110,6 +110,9 @@ func syntaxOf(file string) syntax {
 	return sections{file}
 }
 
+// Memberships returns the references to a guest in the shared files.
+func (b Bin) Memberships(vmid uint32) ([]Membership, error) { return membershipsOf(b.View, vmid) }
+
 func membershipsOf(v *view.View, vmid uint32) (all []Membership, err error) {
 	for _, file := range attachment.SharedFiles() {
 		text, err := v.Text(file)

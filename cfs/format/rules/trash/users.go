@@ -205,3 +205,37 @@ func (e Entry) Denies(name string, v *view.View) bool {
 		return m.isDenial() && (err != nil || m.Owner == name || isGroup && users.Users[name] != nil && users.Users[name].Groups[group])
 	})
 }
+
+// IsRemover reports whether a user or token has destroyed an entry's guest or removed its volume. A user
+// answers for their tokens. One who was deleted since, and whose name somebody else has now, does not count.
+func (b Bin) IsRemover(e Entry, who string) bool {
+	owner, _, _ := strings.Cut(e.User, "!")
+	if e.Reason != Destroyed && e.Reason != VolumeRemoved || who != e.User && who != owner {
+		return false
+	}
+	records, err := accessRecords(b.View)
+	isReplaced := func(o format.Object) bool {
+		return records.IsReplacedSince(kept.Type(o.Kind).Named(o.ID), e.Time.Unix())
+	}
+	return err == nil && !isReplaced(subjectOf(owner)) && !isReplaced(subjectOf(who))
+}
+
+// Pool returns the pool that the entry's guest was in, or "".
+func (e Entry) Pool() string {
+	for _, m := range e.Memberships {
+		if m.File == user.File && m.Key == poolKey {
+			return m.Owner
+		}
+	}
+	return ""
+}
+
+// Grants reports whether the entry has a permission for a user, or for a group of that user.
+func (e Entry) Grants(name string, v *view.View) bool {
+	users, err := v.Users()
+	return err == nil && slices.ContainsFunc(e.Memberships, func(m Membership) bool {
+		group, isGroup := strings.CutPrefix(m.Owner, "@")
+		isMeant := m.Owner == name || isGroup && users.Users[name] != nil && users.Users[name].Groups[group]
+		return m.Key == aclKey && !m.isDenial() && isMeant
+	})
+}
