@@ -10,7 +10,6 @@ import (
 
 	guests "etcpve/agents/guest/methods"
 	"etcpve/agents/kit/method"
-	"etcpve/agents/qemu/live/bitmaps"
 	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/qemu/node"
 	"etcpve/cfs/format/schema"
@@ -42,9 +41,6 @@ var (
 		"x x_colo_lost_heartbeat xp")
 )
 
-// untracked are the commands that can change the content of a disk without a mark in its dirty bitmaps.
-var untracked = []string{"loadvm", "block_resize"}
-
 func (d domain) command(ctx context.Context, a *guests.Asked) (any, error) {
 	words := strings.Fields(a.Values["command"])
 	switch {
@@ -60,11 +56,6 @@ func (d domain) command(ctx context.Context, a *guests.Asked) (any, error) {
 	}
 	var said string
 	err := d.talk(ctx, a, func(m *monitor.Monitor) (err error) {
-		if slices.Contains(untracked, words[0]) {
-			if err := bitmaps.ForgetBackups(ctx, node.Talker(m)); err != nil {
-				return err
-			}
-		}
 		said, err = m.Line(ctx, a.Values["command"])
 		return err
 	})

@@ -17,8 +17,7 @@ import (
 
 	"etcpve/agents/backup"
 	"etcpve/agents/kit/host"
-	"etcpve/agents/qemu/live/bitmaps"
-	"etcpve/agents/qemu/node"
+	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/storage/datastore/datastoretest"
 	"etcpve/agents/storage/datastore/index"
 	"etcpve/cfs/format/render"
@@ -290,9 +289,12 @@ func TestABackupAfterARollbackReadsEverything(t *testing.T) {
 			v.run()
 			v.backUp("after that rollback and a start", everything)
 
-			v.must(bitmaps.ForgetBackups(t.Context(), (&node.Line{Node: v.Node, VMID: 100}).Command))
+			v.must(v.QMP(t.Context(), 100, func(m *monitor.Monitor) error {
+				_, err := m.Line(t.Context(), "loadvm none")
+				return err
+			}))
 			v.switchOff()
-			v.backUp("without the bitmaps, as after loadvm", everything)
+			v.backUp("after loadvm in the monitor", everything)
 		})
 	}
 }

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
+	"etcpve/agents/qemu/live/bitmaps"
 	"etcpve/cfs/format/lazyregexp"
 )
 
@@ -15,6 +17,9 @@ import (
 // paths of the files that were passed to it.
 func (m *Monitor) Line(ctx context.Context, line string) (said string, err error) {
 	if err := m.checkRunState(ctx, line); err != nil {
+		return "", err
+	}
+	if err := m.forgetBitmaps(ctx, line); err != nil {
 		return "", err
 	}
 	if parts := writesFile.FindStringSubmatch(line); parts != nil {
@@ -39,6 +44,16 @@ func (m *Monitor) Line(ctx context.Context, line string) (said string, err error
 		said = setName.ReplaceAllStringFunc(said, func(name string) string { return cmp.Or(paths[name], name) })
 	}
 	return strings.ReplaceAll(said, "\r\n", "\n"), err
+}
+
+// forgetBitmaps removes the backups' dirty bitmaps before a line that can change a disk without a mark in them.
+func (m *Monitor) forgetBitmaps(ctx context.Context, line string) error {
+	if words := strings.Fields(line); len(words) == 0 || !slices.Contains([]string{"loadvm", "block_resize"}, words[0]) {
+		return nil
+	}
+	return bitmaps.ForgetBackups(ctx, func(ctx context.Context, command string, args map[string]any, result any) error {
+		return m.Run(ctx, command, args, result)
+	})
 }
 
 // checkRunState refuses a line that would pause or resume the VM, because its agent would undo that
