@@ -38,7 +38,8 @@ type disk struct {
 	pushed  bool   // QEMU writes it to the agent, and exports nothing
 	isRead  bool   // all of it is in the backup
 
-	wasChanged bool // another program wrote to it while the separate process was reading it
+	isUnchanged bool // it is own and equal to its last backup, so nobody opens it
+	wasChanged  bool // another program wrote to it while the separate process was reading it
 
 	unread chunkSet      // of a copy into a datastore that has begun; nil before
 	stamp  bitmaps.Stamp // of its files before the separate process opened them, for a datastore; "" if they have none
@@ -124,12 +125,17 @@ func (w *work) open(ctx context.Context, volumes []disk) error {
 		return err
 	}
 	files := &confine.Files{Connect: []string{w.ownDir()}}
-	for _, d := range volumes {
-		b, err := w.activate(ctx, d)
+	var opened []*disk
+	for _, v := range volumes {
+		d := &w.disks[slices.IndexFunc(w.disks, func(d disk) bool { return d.Key == v.Key })]
+		b, err := w.activate(ctx, *d)
 		if err != nil {
 			return err
 		}
-		w.stamp(ctx, d.Key, b)
+		if w.stamp(ctx, d, b); d.isUnchanged {
+			continue
+		}
+		opened = append(opened, d)
 		shared, e1 := storagedaemon.SharedVolume(cmdline.NodeName(d.Key), b)
 		probe, e2 := storagedaemon.Volume(probePrefix+d.Key, b, true)
 		if err := errors.Join(e1, e2); err != nil {
@@ -137,6 +143,9 @@ func (w *work) open(ctx context.Context, volumes []disk) error {
 		}
 		args = slices.Concat(args, probe, shared)
 		files = files.With(b.Files().ReadOnly())
+	}
+	if len(opened) == 0 {
+		return nil
 	}
 	if err := w.other.Start(ctx, *files, args...); err != nil {
 		return err
@@ -146,14 +155,9 @@ func (w *work) open(ctx context.Context, volumes []disk) error {
 	if err := errors.Join(append(refusals, e1, e2)...); err != nil {
 		return err
 	}
-	for i := range w.disks {
-		d := &w.disks[i]
-		for _, v := range volumes {
-			if v.Key == d.Key {
-				d.own, d.shown = true, cmdline.NodeName(d.Key)
-				d.Size = sizes[d.shown]
-			}
-		}
+	for _, d := range opened {
+		d.own, d.shown = true, cmdline.NodeName(d.Key)
+		d.Size = sizes[d.shown]
 	}
 	return nil
 }

@@ -11,12 +11,16 @@ import (
 	"etcpve/agents/storage"
 )
 
-// stamp takes the stamp of a disk that the separate process is about to open. One that is partly read keeps its first.
-func (w *work) stamp(ctx context.Context, key string, b storage.Blockdev) {
-	for i, d := range w.disks {
-		if d.Key == key && d.Marked && d.unread == nil {
-			w.disks[i].stamp = w.vm.Bitmaps.Backups.StampClosed(ctx, d.volume, b)
-		}
+// stamp takes the stamp of a disk that no QEMU of the VM has open, and finds out whether it has to be opened
+// at all. A disk that is partly read keeps its first stamp.
+func (w *work) stamp(ctx context.Context, d *disk, b storage.Blockdev) {
+	if !d.Marked || d.unread != nil {
+		return
+	}
+	d.stamp = w.vm.Bitmaps.Backups.StampClosed(ctx, d.volume, b)
+	saved := w.vm.Bitmaps.Backups.Load(d.volume, d.stamp)
+	if d.isUnchanged = saved.Size > 0 && bitmaps.OfBackup(saved.Clean, d.Since) != ""; d.isUnchanged {
+		d.own, d.Size = true, saved.Size
 	}
 }
 
@@ -26,10 +30,11 @@ func (w *work) savedChanges(ctx context.Context, d disk) chunkSet {
 	if !d.own {
 		return nil
 	}
-	saved, chunks := w.vm.Bitmaps.Backups.Load(d.volume, d.stamp), newChunkSet(d.Size)
-	if bitmaps.OfBackup(saved.Clean, d.Since) != "" {
+	chunks := newChunkSet(d.Size)
+	if d.isUnchanged {
 		return chunks
 	}
+	saved := w.vm.Bitmaps.Backups.Load(d.volume, d.stamp)
 	name := bitmaps.OfBackup(saved.Dirty.Names, d.Since)
 	if name == "" {
 		return nil
@@ -64,7 +69,7 @@ func (w *work) track(ctx context.Context, d disk) {
 func (w *work) remember(ctx context.Context, d disk, checksum string) error {
 	switch {
 	case d.own:
-		return w.vm.Bitmaps.Backups.NoteBackup(d.volume, d.stamp, checksum)
+		return w.vm.Bitmaps.Backups.NoteBackup(d.volume, d.stamp, d.Size, checksum)
 	case d.wasChanged:
 		return errors.New("another program has written to it during the backup")
 	}

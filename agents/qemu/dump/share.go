@@ -138,7 +138,7 @@ func (w *work) handOver(ctx context.Context) error {
 	}
 	before := slices.Clone(w.disks)
 	for i, d := range before {
-		w.disks[i].own = d.isRead
+		w.disks[i].own, w.disks[i].isUnchanged = d.isRead, false
 	}
 	w.isStopped = false
 	disks, err := w.prepare(ctx)

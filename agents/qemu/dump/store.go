@@ -79,7 +79,7 @@ func (w *work) serve(ctx context.Context) error {
 		socket := w.exports(own)
 		shown := map[string]fleece.Disk{}
 		for _, d := range w.disks {
-			if d.own == own && !d.pushed && !d.isRead {
+			if d.own == own && !d.pushed && !d.isRead && !d.isUnchanged {
 				shown[d.shown] = d.Disk
 			}
 		}
@@ -143,6 +143,9 @@ func (w *work) image(ctx context.Context, to *datastore.Backup, d *disk, p *prog
 
 // fill writes the unread chunks of a disk.
 func (w *work) fill(ctx context.Context, image *datastore.Image, d *disk, p *progress) error {
+	if d.isUnchanged { // if the image has no base after all, closing it fails
+		return nil
+	}
 	workers := min(datastore.Workers(), max(w.how.Workers, 1))
 	if d.pushed {
 		return w.push(ctx, image, *d, workers, p)

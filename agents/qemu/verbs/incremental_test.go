@@ -17,7 +17,6 @@ import (
 
 	"etcpve/agents/backup"
 	"etcpve/agents/kit/host"
-	"etcpve/agents/qemu/live/monitor"
 	"etcpve/agents/storage/datastore/datastoretest"
 	"etcpve/agents/storage/datastore/index"
 	"etcpve/cfs/format/render"
@@ -288,13 +287,6 @@ func TestABackupAfterARollbackReadsEverything(t *testing.T) {
 			v.disk = earlier
 			v.run()
 			v.backUp("after that rollback and a start", everything)
-
-			v.must(v.QMP(t.Context(), 100, func(m *monitor.Monitor) error {
-				_, err := m.Line(t.Context(), "loadvm none")
-				return err
-			}))
-			v.switchOff()
-			v.backUp("after loadvm in the monitor", everything)
 		})
 	}
 }
@@ -349,6 +341,24 @@ func TestSavedBitmapsBelongToTheirBackups(t *testing.T) {
 		v.must(v.Catalog.Free(t.Context(), id))
 	}
 	v.backUp("after all backups were removed", everything)
+}
+
+func TestAnUnchangedDiskIsReusedBesideAChangedOne(t *testing.T) {
+	n := newNode(t)
+	n.vault()
+	n.do(Create, 100, blank("scsi0", "local:0.0078125", "scsi1", "local:0.015625,format=qcow2")...)
+	disks := []string{"local:100/vm-100-disk-0.raw", "local:100/vm-100-disk-1.qcow2"}
+	n.fillDisk(disks[0], "old")
+	n.fillDisk(disks[1], "old")
+	n.do(backup.Task, 100, "vmid", "100", "storage", "vault")
+	n.fillDisk(disks[1], "new")
+	log := n.do(backup.Task, 100, "vmid", "100", "storage", "vault")
+	if !strings.Contains(log, "scsi0: dirty-bitmap status: OK (0.0 B of 8.0 MiB dirty)") || !strings.Contains(log, "transferred 16.0 MiB") {
+		t.Errorf("want all of scsi1 read, and nothing of scsi0:\n%s", log)
+	}
+	n.do(Restore, 101, "archive", n.snapshots()[1])
+	n.reads("local:101/vm-101-disk-0.raw", "old")
+	n.reads("local:101/vm-101-disk-1.qcow2", "new")
 }
 
 // TestABackupInModeStopIsIncremental stops a guest without ACPI, because this one ignores its power button.

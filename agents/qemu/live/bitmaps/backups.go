@@ -32,6 +32,7 @@ const backupFormat = 1
 type Record struct {
 	Stamp Stamp    `json:"stamp"`
 	Clean []string `json:"clean,omitempty"` // the names of those that are empty
+	Size  int64    `json:"size,omitempty"`  // bytes of the disk, if there is such a one
 	Dirty Marks    `json:"dirty,omitzero"`
 }
 
@@ -68,14 +69,14 @@ func (s BackupStore) filesOf(ctx context.Context, volume string) imageFiles {
 }
 
 // NoteBackup records that a volume with a stamp has the content of the index with a checksum.
-func (s BackupStore) NoteBackup(volume string, stamp Stamp, checksum string) error {
+func (s BackupStore) NoteBackup(volume string, stamp Stamp, size int64, checksum string) error {
 	if stamp == "" {
 		return nil
 	}
 	r := s.Load(volume, stamp)
 	old := Superseded(slices.Concat(r.Clean, r.Dirty.Names), checksum)
 	isOld := func(name string) bool { return slices.Contains(old, name) }
-	r.Clean = append(slices.DeleteFunc(r.Clean, isOld), BackupName(checksum))
+	r.Clean, r.Size = append(slices.DeleteFunc(r.Clean, isOld), BackupName(checksum)), size
 	if r.Dirty.Names = slices.DeleteFunc(r.Dirty.Names, isOld); len(r.Dirty.Names) == 0 {
 		r.Dirty = Marks{}
 	}

@@ -45,7 +45,7 @@ func (i storedImage) stamp() Stamp {
 
 func (i storedImage) backUp() {
 	i.Helper()
-	i.must(i.NoteBackup(i.path, i.stamp(), "sum"))
+	i.must(i.NoteBackup(i.path, i.stamp(), 4096, "sum"))
 	i.expectUnchanged("after a backup", true)
 }
 
