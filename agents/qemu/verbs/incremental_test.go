@@ -17,6 +17,8 @@ import (
 
 	"etcpve/agents/backup"
 	"etcpve/agents/kit/host"
+	"etcpve/agents/qemu/live/bitmaps"
+	"etcpve/agents/qemu/node"
 	"etcpve/agents/storage/datastore/datastoretest"
 	"etcpve/agents/storage/datastore/index"
 	"etcpve/cfs/format/render"
@@ -287,6 +289,10 @@ func TestABackupAfterARollbackReadsEverything(t *testing.T) {
 			v.disk = earlier
 			v.run()
 			v.backUp("after that rollback and a start", everything)
+
+			v.must(bitmaps.ForgetBackups(t.Context(), (&node.Line{Node: v.Node, VMID: 100}).Command))
+			v.switchOff()
+			v.backUp("without the bitmaps, as after loadvm", everything)
 		})
 	}
 }
