@@ -6,16 +6,18 @@ import (
 	"testing"
 
 	browser "github.com/chromedp/chromedp"
+	oci "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"etcpve/fixtures/long"
 	"etcpve/fixtures/programs"
+	"etcpve/fixtures/registry"
 )
 
 // TestTheCatalogueInTheBrowser creates guests from the names of a cloud image and a template that a
 // mirror on the node has. With TOUR=DIR, it saves pictures.
 func TestTheCatalogueInTheBrowser(t *testing.T) {
 	long.Test(t, "browser")
-	v := newVisitor(t, "qemu-img", "qemu-io", "xz", "busybox", "lxc-start")
+	v := newVisitor(t, "qemu-img", "qemu-io", "xz", "busybox", "lxc-start", "docker-registry")
 	programs.Install(v, v.dir, "pvecontainer")
 	v.run("chmod", "755", v.dir, filepath.Dir(v.dir)) // a container's root looks up its own files
 	v.run("../../contrib/guest/make-template", v.dir+"/mirror/box.tar.gz")
@@ -33,6 +35,8 @@ func TestTheCatalogueInTheBrowser(t *testing.T) {
 	v.part("VM", (*visitor).createsVMFromAName)
 	v.part("container", (*visitor).createsContainerFromAName)
 	v.part("storage", (*visitor).downloadsFromTheCatalogue)
+	v.part("from a URL", (*visitor).downloadsWithinTheForms)
+	v.part("OCI image", (*visitor).pullsAnImageWithinTheForm)
 	v.part("files", (*visitor).writesNamesIntoFiles)
 }
 
@@ -60,7 +64,7 @@ func (v *visitor) createsVMFromAName() {
 func (v *visitor) createsContainerFromAName() {
 	v.does("#/node/n1", "More", "Create container", "?None on this node yet")
 	v.savesPictures("create-without-templates")
-	v.does("Template: More", "Add a source of templates", "?templates that Proxmox publishes")
+	v.does("Template: Download", "Add a source of templates", "?templates that Proxmox publishes")
 	v.savesPictures("template-source")
 	v.does("location="+v.dir+"/typo", "signers=", "Add", "?typo was not added")
 	if sources := v.read("aplinfo.cfg"); sources != "" {
@@ -87,7 +91,38 @@ func (v *visitor) downloadsFromTheCatalogue() {
 	v.run("truncate", "-s", "1M", v.dir+"/own.iso")
 	v.does("#/node/n1", "More", "Create VM", "?Upload")
 	v.do(browser.SetUploadFiles(browser.CSS("dialog input[type=file]"), []string{v.dir + "/own.iso"}))
-	v.does("ide2.file=local:iso/own.iso", "Cancel")
+	v.until(`all("[name='ide2.file']")[0].value === "local:iso/own.iso"`)
+	v.press("Cancel")
+}
+
+func (v *visitor) downloadsWithinTheForms() {
+	v.does("#/node/n1", "More", "Create container", "vmid=110", "hostname=fetched", "rootfs:size=0.05", "Template: Download", "From a URL")
+	v.does("url=http://127.0.0.1:8080/box.tar.gz", "filename=fetched.tar.gz", "Download")
+	v.until(`all("[name=ostemplate]")[0]?.value === "local:vztmpl/fetched.tar.gz"`)
+	v.does("Create", ".")
+	v.prints(1, "debugfs -R 'cat /etc/hostname' "+v.dir+"/shared/images/110/vm-110-disk-0.raw", "(?m)^fetched$")
+
+	v.does("#/node/n1", "More", "Create VM", "vmid=111", "source=image", "Disk image: Download", "From a URL", "url=http://127.0.0.1:8080/cloud.img.xz", "Download")
+	v.does("scsi0:size=0.25")
+	v.until(`all("[name=image]")[0]?.value === "local:import/cloud.qcow2"`)
+	v.does("Create", ".")
+	v.hasCloudImage("111")
+}
+
+// pullsAnImageWithinTheForm also runs commands in the container that it makes of the image.
+func (v *visitor) pullsAnImageWithinTheForm() {
+	images := registry.Start(v)
+	images.Push(registry.Busybox(v, oci.ImageConfig{Cmd: []string{"sleep", "inf"}, Env: []string{"PATH=/bin"}}, map[string]string{"version": "seven"}), "app:7")
+	v.onNode(1, "setsid "+registry.Script(v, "serve")+" 5000 "+images.Dir+" >/dev/null 2>&1 & echo $! >/run/etcpve/registry.pid")
+	defer v.onNode(1, "kill $(cat /run/etcpve/registry.pid)")
+	v.prints(1, "busybox wget -qO- http://127.0.0.1:5000/v2/", "{}")
+	v.does("#/node/n1", "More", "Create container", "vmid=112", "rootfs:size=0.05", "Template: Download", "OCI image", "reference=127.0.0.1:5000/app:7", "Download")
+	v.until(`all("[name=ostemplate]")[0]?.value.includes("app")`)
+	v.does("start=1", "Create", ".", "#/guest/112/inGuest", "?switched off for this container", "Edit", "agent=1", "Save", ".")
+	v.does("line=cat /version; exit 3", "Run", "?seven", "?[exit status 3]")
+	v.does("Write a file", "file=/note", "content=two\nlines\n", "Write a file", ".", "Read a file", "file=/note", "Read a file", "?two\nlines", "Close")
+	v.savesPictures("in-the-container")
+	v.onNode(1, "pveagent pct stop 112")
 }
 
 // writesNamesIntoFiles has the agents create guests from files alone, and saves those files again.
