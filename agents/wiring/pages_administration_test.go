@@ -119,6 +119,9 @@ func (v *visitor) importsAnAppliance() {
 	v.does("vmid=150", "?UEFI cannot boot from lsi", "Import", "?done with warnings")
 	v.saved("nodes/n1/qemu-server/150.conf", "scsi0: local:150/")
 	v.saved("nodes/n1/qemu-server/150.conf", "scsihw: virtio-scsi-single")
+	v.saved("nodes/n1/qemu-server/150.conf", ".qcow2,size=")
+	v.until(`location.hash === "#/guest/150"`)
+	v.does("#/storage/n1/depot/content")
 	v.acts("depot:import/web/web.vmx", "Import")
 	v.does("vmid=151", "?Bridge: DMZ", "bridge=lab0", "diskBus=virtio", "Import", ".")
 	for _, want := range []string{"virtio0: local:151/", "boot: order=virtio0", "vmxnet3=00:50:56:00:00:01,bridge=lab0", "version=v2.0"} {

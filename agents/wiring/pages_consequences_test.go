@@ -90,7 +90,7 @@ func (v *visitor) knowsClonesAndProtection() {
 	v.isBlocked("132 kept is protected")
 	v.does("#/guests", "Select qemu/130", "Select qemu/131", "Select qemu/132")
 	v.until(`all("tbody tr").filter((row) => /(linked|kept)\s+stopped/.test(row.innerText)).length === 2`)
-	v.does("More", "Remove", "?protected, and stay: 132 kept", "?No backup of this guest", "proof=2", "Remove", "?2 of 2", "Close")
+	v.does("More", "Remove", "?132 kept is protected", "?130 base stays", "erase=1", "!130 base stays", "?No backup of this guest", "proof=2", "Remove", "?2 of 2", "Close")
 	if left := v.glob(v.tree.Path("nodes/n1/qemu-server/13?.conf")); len(left) != 1 {
 		v.Errorf("these guests are left: %v; want only 132", left)
 	}

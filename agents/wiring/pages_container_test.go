@@ -52,7 +52,7 @@ func TestLifeOfAContainerInTheBrowser(t *testing.T) {
 	v.does("More", "Clone", "newid=100", "hostname=other", "Clone", ".")
 	v.saved("nodes/n2/lxc/100.conf", "hostname: other\n")
 
-	v.does("Backups", "Backups: Back up now", "storage=depot", "Back up now", ".", "*: More", "Files", "@root.pxar.didx", "@etc")
+	v.does("#/guest/"+vmid, "Backups", "Backups: Back up now", "storage=depot", "Back up now", ".", "*: More", "Files", "@root.pxar.didx", "@etc")
 	v.until(`all("tbody tr").some((row) => row.innerText.startsWith("hostname") && fetch(row.querySelector("a").href).then(async (answer) => { window.taken = await answer.text(); }))`)
 	v.until(`window.taken === "box\n"`)
 	v.press("Close")

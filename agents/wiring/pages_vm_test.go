@@ -183,7 +183,7 @@ func (v *visitor) maintains() {
 
 func (v *visitor) removes(vmid, file string) {
 	v.Helper()
-	v.does("#/guest/"+vmid, "More", "Remove", "?removed for good", "?-disk-0", "proof=1", "Remove")
+	v.does("#/guest/"+vmid, "More", "Remove", "?go to the trash", "erase=1", "?removed for good", "?-disk-0", "proof=1", "Remove")
 	v.until(`all("[name=proof]:invalid").length`)
 	v.does("proof="+vmid, "Remove", ".")
 	v.await("the end of "+file, func() bool { return v.read(file) == "" })

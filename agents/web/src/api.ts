@@ -2,8 +2,9 @@
 
 import type { Calls, Results } from "../node_modules/api-types";
 import { textOf } from "./parts/codec";
+import { byKey, inWords } from "./parts/wording";
 import type { Properties } from "./schema";
-import { type Text, t } from "./texts";
+import { labelOf, type Text, t } from "./texts";
 
 export type Values = Record<string, string | number | boolean | string[] | undefined>;
 
@@ -67,8 +68,12 @@ export function whenLost(then: () => void) {
 	lost = then;
 }
 
-/** Words a refusal of the API's parser, whose texts stay as they are for other clients. */
-export const plainly = (reason: string) => reason.replace(/type check \('integer'\) failed( - got '[^']*')?/, t("wholeNumberWanted"));
+/** Words a refusal of the API's parser. */
+export const plainly = (reason: string) => inWords({ say: t, label: labelOf }, reason);
+
+/** The reasons in an answer, by the parameter or by the key of a property string: "net0.ip". */
+export const reasonsIn = (errors: object = {}): Record<string, string> =>
+	Object.fromEntries(Object.entries(errors).flatMap(([name, reason]) => byKey(name, textOf(reason)).map(([key, text]) => [key, plainly(text)])));
 
 const warnings = new WeakMap<unknown[], string>();
 
@@ -103,8 +108,8 @@ async function send<T>(verb: string, url: string, values: Values, part = "data",
 	// A 401 that names a field is about the password in it, not about the session.
 	const isUnknown = answer.status === 401;
 	if (isUnknown && !body.errors && !url.startsWith("/session")) lost();
-	const errors = Object.entries(body.errors ?? {}).map(([name, reason]) => [name, isUnknown ? t("wrongPassword") : plainly(textOf(reason))]);
-	throw new Refusal(answer.status, plainly(String(body.message ?? answer.statusText).trim()), Object.fromEntries(errors));
+	const errors = isUnknown ? Object.fromEntries(Object.keys(body.errors ?? {}).map((name) => [name, t("wrongPassword")])) : reasonsIn(body.errors);
+	throw new Refusal(answer.status, plainly(String(body.message ?? answer.statusText).trim()), errors);
 }
 
 /** Uses a method of the API: ask("GET", "/cluster/resources"). */
@@ -167,4 +172,4 @@ export function schema(method: string): Promise<Properties> {
 
 /** What the node finds wrong with the value of a field; null if nothing. */
 export const mistakeIn = (method: string, name: string, value: string, signal: AbortSignal) =>
-	send<{ reason: string; format?: string } | null>("GET", "/schema/check", { at: method, name, value }, "data", signal);
+	send<{ reason: string; format?: string; character?: string } | null>("GET", "/schema/check", { at: method, name, value }, "data", signal);

@@ -2,6 +2,7 @@
 // "node:n1" in that field.
 
 import { nameOf, type Resource } from "./store";
+import { word } from "./texts";
 
 const fields = ["name", "vmid", "node", "status", "tags", "pool", "type", "storage", "ips", "macs"] as const;
 
@@ -11,8 +12,14 @@ type Entry = { of: Resource; name: string; id: string; text: string };
 /** The entries of each list are made once: with thousands of objects, every letter typed looks into all. */
 const indexes = new WeakMap<Resource[], Entry[]>();
 
+/** The state as the API and as the list name it. */
+function stateOf(r: Resource): string {
+	const state = r.template ? "template" : r.status;
+	return state ? `${state} ${word(state)}` : "";
+}
+
 function entryOf(r: Resource): Entry {
-	const text = fields.map((f) => r[f]).join("\n");
+	const text = fields.map((f) => (f === "status" ? stateOf(r) : r[f])).join("\n");
 	return { of: r, name: (r.name ?? nameOf(r)).toLowerCase(), id: String(r.vmid ?? ""), text: text.toLowerCase() };
 }
 
@@ -23,10 +30,10 @@ const types: Record<string, string> = { vm: "qemu", ct: "lxc", container: "lxc" 
 function testsOf(words: string): ((e: Entry) => boolean)[] {
 	return words
 		.split(/\s+/)
-		.filter((word) => word !== "" && word !== "-")
-		.map((word) => {
-			const not = word.startsWith("-");
-			const whole = not ? word.slice(1) : word;
+		.filter((term) => term !== "" && term !== "-")
+		.map((term) => {
+			const not = term.startsWith("-");
+			const whole = not ? term.slice(1) : term;
 			const [, field = "", wanted = ""] = /^([^:]*):(.*)/.exec(whole) ?? [];
 			if (field === "storage") return (e) => (e.of.storage ?? e.of.storages ?? "").toLowerCase().includes(wanted) !== not;
 			if (field === "type" && Object.hasOwn(types, wanted)) return (e) => (e.of.type === types[wanted]) !== not;

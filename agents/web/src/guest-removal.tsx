@@ -1,57 +1,78 @@
 // The dialogs that remove guests, and what they say is lost.
 
+import { useState } from "preact/hooks";
 import { ask } from "./api";
-import { guestForm, readConfig } from "./guest-form";
+import { guestForm } from "./guest-form";
 import { ago, bytes, sizeOf } from "./numbers";
 import { many } from "./parts/bulk";
-import { confirm, Obstacle, Proof } from "./parts/dialog";
-import { isOn } from "./parts/field";
-import { Settings, type Typed } from "./parts/form";
+import { Dialog, DialogForm, Proof, show } from "./parts/dialog";
+import { Field, isOn } from "./parts/field";
+import { type Editor, Setting, Settings, type Typed } from "./parts/form";
 import { useLoad, useResult } from "./parts/load";
+import { obstacleIn, type Preview, PreviewObstacle, preview } from "./parts/preview";
 import { sameGuests } from "./parts/same-guest";
 import { sure } from "./parts/task";
-import { allBackups, clonesOf, lastBackups } from "./parts/volumes";
+import { allBackups, lastBackups } from "./parts/volumes";
 import { go } from "./router";
 import { guestPath, nameOf, namesOf, type Resource, snapshot } from "./store";
 import { t } from "./texts";
 
-/** A user who may not read the datacenter's options is told of the worse case. */
-async function removalText(name: string) {
-	const days = Number((await ask<Typed>("GET", "/cluster/options"))["trash-days"]);
-	return days > 0 ? t("sureRemoveToTrash", name, days) : t("sureRemove", name);
-}
+const previewRemoval = (g: Resource, purge = true) => preview(g, "destroy", { purge, trash: 1 });
+
+const removalText = (name: string, p: Preview, erases: boolean) =>
+	p["trash-days"] && !erases ? t("sureRemoveToTrash", name, p["trash-days"]) : t("sureRemove", name);
+
+/** The parameter that asks for the trash, where the datacenter's options leave that to the request. */
+const trashRequest = (p: Preview, erases: boolean) => (p["trash-optional"] && !erases ? 1 : undefined);
+
+type Removal = { guest: Resource; preview: Preview };
 
 /** Removes the stopped ones of some guests. The dialog lists every one, and those that stay. */
 export async function destroyAll(chosen: Resource[]) {
 	const stopped = chosen.filter((g) => g.status === "stopped");
 	const check = sameGuests(...stopped.map((g) => g.vmid));
-	const isProtected = await Promise.all(
-		stopped.map((g) =>
-			readConfig(g).then(
-				(config) => isOn(config.protection),
-				() => false,
-			),
-		),
-	); // the node checks it again
-	const guests = stopped.filter((_, i) => !isProtected[i]);
-	const guarded = stopped.filter((_, i) => isProtected[i]);
-	const others = chosen.filter((g) => g.status !== "stopped");
-	const items = guests.map((g) => ({ name: nameOf(g), isLast: !!g.template, act: () => check(g.vmid).then(() => ask("DELETE", guestPath(g), { purge: 1 })) }));
-	confirm({
-		title: t("removeGuests", guests.length),
-		text: `${await removalText(t("eachOfTheseGuests"))} ${t("removalPurges")}`,
-		more: (
-			<>
-				<WithBackups guests={guests} />
-				{guarded.length > 0 && <p class="alert warn">{t("protectedStay", namesOf(guarded))}</p>}
-				{others.length > 0 && <p class="alert warn">{t("notStoppedStay", namesOf(others))}</p>}
-				<Proof of={String(guests.length)} />
-			</>
-		),
-		verb: t("remove"),
-		act: async () => many(t("remove"), items),
-	});
+	const all = await Promise.all(stopped.map(async (guest) => ({ guest, preview: await previewRemoval(guest) })));
+	show((close) => <BulkRemoval all={all} running={chosen.filter((g) => g.status !== "stopped")} check={check} close={close} />);
 }
+
+type BulkProps = { all: Removal[]; running: Resource[]; check: ReturnType<typeof sameGuests>; close: () => void };
+
+function BulkRemoval({ all, running, check, close }: BulkProps) {
+	const [erase, setErase] = useState("");
+	const erases = isOn(erase);
+	// Clones that are erased no longer hold their template. Those in the trash still do.
+	const isErased = (vmid?: number) => all.some((r) => r.guest.vmid === vmid && !r.preview.obstacle && (erases || !r.preview["trash-days"]));
+	const isPossible = ({ preview: p }: Removal) => !p.obstacle || (!!p.clones?.length && p.clones.every((clone) => isErased(clone.vmid)));
+	const going = all.filter(isPossible);
+	const worst = going.find((r) => !r.preview["trash-days"]) ?? going[0];
+	const send = () => {
+		const remove = ({ guest, preview }: Removal) => ask("DELETE", guestPath(guest), { purge: 1, trash: trashRequest(preview, erases) });
+		close();
+		many(
+			t("remove"),
+			going.map((r) => ({ name: nameOf(r.guest), isLast: !!r.guest.template, act: () => check(r.guest.vmid).then(() => remove(r)) })),
+		);
+	};
+	const stays = (r: Removal) => (
+		<p class="alert warn" key={r.guest.id}>
+			{t("guestStays", nameOf(r.guest))} {obstacleIn(r.guest, r.preview)}
+		</p>
+	);
+	return (
+		<Dialog title={t("removeGuests", going.length)} close={close}>
+			<DialogForm verb={t("remove")} bad off={!worst} busy={false} send={send} close={close}>
+				{worst && <p>{`${removalText(t("eachOfTheseGuests"), worst.preview, erases)} ${t("removalPurges")}`}</p>}
+				<WithBackups guests={going.map((r) => r.guest)} />
+				{all.filter((r) => !isPossible(r)).map(stays)}
+				{running.length > 0 && <p class="alert warn">{t("notStoppedStay", namesOf(running))}</p>}
+				<Proof of={String(going.length)} />
+				{all.some((r) => r.preview["trash-optional"]) && <Field {...eraseField} value={erase} set={setErase} />}
+			</DialogForm>
+		</Dialog>
+	);
+}
+
+const eraseField = { name: "erase", label: t("eraseAtOnce"), help: t("eraseAtOnceHelp"), rule: { type: "boolean" } };
 
 const backupText = (time: number | undefined, isKnown: boolean) => (time ? `${t("lastBackup")}: ${ago(time)}` : t(isKnown ? "noBackupFound" : "loading"));
 
@@ -69,20 +90,31 @@ function WithBackups({ guests }: { guests: Resource[] }) {
 }
 
 export async function destroy(g: Resource) {
+	const first = await previewRemoval(g);
 	await guestForm(g, "remove", "DELETE ", {
-		text: await removalText(nameOf(g)),
-		body: () => (
-			<>
-				<Losses of={g} />
-				<Proof of={String(g.vmid)} />
-				<Settings names="purge destroy-unreferenced-disks" />
-			</>
-		),
+		body: (editor) => <RemovalFields of={g} first={first} {...editor} />,
 		begin: { purge: "1" },
+		prepare: (values, { erase }) => ({ ...values, trash: trashRequest(first, isOn(erase)) }),
 		brief: true,
 		bad: true,
 		done: () => go("guests"),
 	});
+}
+
+function RemovalFields({ of: g, first, values }: Editor & { of: Resource; first: Preview }) {
+	const purges = isOn(values.purge);
+	const withoutPurge = useResult(!purges && (() => previewRemoval(g, false))).data;
+	const now = (!purges && withoutPurge) || first;
+	return (
+		<>
+			<p>{removalText(nameOf(g), first, isOn(values.erase))}</p>
+			<Losses of={g} preview={now} />
+			<PreviewObstacle of={g} preview={now} />
+			<Proof of={String(g.vmid)} />
+			{!!first["trash-optional"] && <Setting {...eraseField} />}
+			<Settings names="purge destroy-unreferenced-disks" />
+		</>
+	);
 }
 
 /** Frees the VMID of a guest whose node has been removed from the cluster. */
@@ -96,29 +128,25 @@ export const discard = (g: Resource) =>
 		done: () => go("guests"),
 	});
 
-/** The volumes that go with a guest, and the backup that it could come back from. */
-function Losses({ of: g }: { of: Resource }) {
-	const config = useLoad<Typed>(`${guestPath(g)}/config`).data ?? {};
+/** What goes with a guest, and the backup that it could come back from. */
+function Losses({ of: g, preview: { removed = [], spared = [], memberships = [] } }: { of: Resource; preview: Preview }) {
+	const settings = Object.values(useLoad<Typed>(`${guestPath(g)}/config`).data ?? {}).map(String);
 	const { data, failure } = useResult(() => allBackups(snapshot().resources ?? [], g));
-	const volumes = data?.backups.filter((b) => !b.former);
-	const disks = Object.entries(config).filter(
-		([key, value]) => /^((scsi|sata|ide|virtio|mp|unused|efidisk|tpmstate)\d+|rootfs)$/.test(key) && /^[\w.-]+:/.test(value) && !value.includes("media=cdrom"),
-	);
-	const volids = disks.map(([, value]) => value.split(",")[0] ?? "");
-	const clones = useResult(!!g.template && (() => clonesOf(g, volids)), volids.join()).data ?? [];
-	const last = Math.max(0, ...(volumes ?? []).map((b) => b.ctime ?? 0));
+	const last = Math.max(0, ...(data?.backups ?? []).filter((b) => !b.former).map((b) => b.ctime ?? 0));
+	const isKnown = !!(data || failure);
+	const withSize = (volume: string) => {
+		const size = sizeOf(/size=([^,]+)/.exec(settings.find((value) => value.startsWith(`${volume},`)) ?? "")?.[1]);
+		return size === undefined ? volume : `${volume} (${bytes(size)})`;
+	};
 	return (
 		<>
 			<ul class="losses">
-				{disks.map(([key, value]) => (
-					<li key={key}>
-						{value.split(",")[0]} {value.includes("size=") && `(${bytes(sizeOf(/size=([^,]+)/.exec(value)?.[1]))})`}
-					</li>
+				{[...removed.map(withSize), ...memberships].map((text) => (
+					<li key={text}>{text}</li>
 				))}
 			</ul>
-			<p class={last || !(volumes || failure) ? "" : "alert warn"}>{backupText(last, !!(volumes || failure))}</p>
-			{isOn(config.protection) && <Obstacle>{t("isProtected", nameOf(g))}</Obstacle>}
-			{clones.length > 0 && <Obstacle>{t("hasLinkedClones", clones.join(", "))}</Obstacle>}
+			{spared.length > 0 && <p>{t("disksAreSpared", spared.join(", "))}</p>}
+			<p class={last || !isKnown ? "" : "alert warn"}>{backupText(last, isKnown)}</p>
 		</>
 	);
 }

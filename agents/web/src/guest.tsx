@@ -13,6 +13,7 @@ import { Field, isOn } from "./parts/field";
 import { type Editor, openForm, Part, Setting, Settings, type Typed } from "./parts/form";
 import { once, useLoad } from "./parts/load";
 import { MigrationObstacles } from "./parts/obstacles";
+import { obstacleIn, PreviewObstacle, preview } from "./parts/preview";
 import { QuotaLeft } from "./parts/quota";
 import { sameGuests } from "./parts/same-guest";
 import { begun, ended, run, sure } from "./parts/task";
@@ -102,13 +103,15 @@ export const powerOffers = (guests: Resource[], daily: boolean): Offers =>
 		.map((p) => ({ name: t(p.name), icon: p.name, act: () => switchPower(p, guests) }));
 
 export async function clone(g: Resource) {
-	const [config, newid, snapshots, { nodes = [] }] = await Promise.all([
+	const [config, newid, snapshots, { nodes = [] }, linking] = await Promise.all([
 		readConfig(g),
 		ask("GET", "/cluster/nextid"),
 		ask<Required<Item<"/nodes/*/qemu/*/snapshot">>[]>("GET", `${guestPath(g)}/snapshot`),
 		ask<Result<"/nodes/*/*/*/feature">>("GET", `${guestPath(g)}/feature`, { feature: "copy" }),
+		g.template ? preview(g, "linked-clone") : undefined,
 	]);
 	const isOutOfReach = (node?: string) => !!node && !nodes.includes(node);
+	const canLink = (node?: string) => !!linking && !linking.obstacle && !isOutOfReach(node);
 	const states = snapshots.map(({ name }) => (name === "current" ? { value: "", text: t("presentState") } : choice(name)));
 	const cards = Object.keys(config).filter((key) => /^(ipconfig|net)\d+$/.test(key));
 	const addresses = cards.flatMap((key) => String(config[key]).match(/(?<=\bip6?=)[\da-f.:]+(?=\/)/gi) ?? []);
@@ -123,9 +126,9 @@ export async function clone(g: Resource) {
 				set={(target) => set({ target, storage: "", format: "", ...(isOutOfReach(target) && { full: "" }) })}
 			/>
 			<Setting name="pool" help="" />
-			{!!g.template && !isOutOfReach(values.target) && <Setting name="full" help={t("fullCloneHelp")} set={(full) => set({ full, storage: "", format: "" })} />}
+			{canLink(values.target) && <Setting name="full" help={t("fullCloneHelp")} set={(full) => set({ full, storage: "", format: "" })} />}
 			{states.length > 1 && <Setting name="snapname" help="" choices={states} />}
-			{(!g.template || isOn(values.full) || isOutOfReach(values.target)) && (
+			{(isOn(values.full) || !canLink(values.target)) && (
 				<Setting
 					name="storage"
 					label={labelOf("targetstorage")}
@@ -139,7 +142,13 @@ export async function clone(g: Resource) {
 		</Part>
 	);
 	const offers = (name: string) => /^(description|bwlimit|format)$/.test(name);
-	await guestForm(g, "clone", "POST /clone", { body, offers, extra: ({ pool }) => <QuotaLeft pool={pool} />, begin: { newid: String(newid) } });
+	await guestForm(g, "clone", "POST /clone", {
+		body,
+		offers,
+		extra: ({ pool }) => <QuotaLeft pool={pool} />,
+		begin: { newid: String(newid) },
+		done: (_, { newid = "" }) => go("guest", newid),
+	});
 }
 
 const storagesOn = (g: Resource, node?: string) => [
@@ -172,7 +181,7 @@ function migrate(g: Resource) {
 	});
 }
 
-export const noSnapshots = (g: Resource) => t(g.type === "lxc" ? "noContainerSnapshots" : "noSnapshots");
+export const noSnapshots = (g: Resource) => t(g.template ? "templateHasNoSnapshots" : g.type === "lxc" ? "noContainerSnapshots" : "noSnapshots");
 
 export async function takeSnapshot(g: Resource) {
 	const { hasFeature } = await ask<Result<"/nodes/*/*/*/feature">>("GET", `${guestPath(g)}/feature`, { feature: "snapshot" });
@@ -207,11 +216,12 @@ const unlock = (g: Resource) =>
 		call: ["PUT", `${guestPath(g)}/config`, { delete: "lock", skiplock: g.type === "qemu" ? 1 : undefined }],
 	});
 
-const makeTemplate = (g: Resource) =>
+const makeTemplate = async (g: Resource) =>
 	sure({
 		to: nameOf(g),
 		name: t("toTemplate"),
 		text: `${t("sureTemplate", nameOf(g))} ${g.hastate ? t("templateStaysInHA") : ""}`,
+		obstacle: obstacleIn(g, await preview(g, "template")),
 		call: ["POST", `${guestPath(g)}/template`],
 	});
 
@@ -226,13 +236,15 @@ export function migration(g: Resource): Offers[number] {
 	return onlineNodes().length > 1 && { name: t("migrate"), icon: "replication", roomy: true, act: () => migrate(g) };
 }
 
-const renumber = (g: Resource) =>
-	openForm({
+async function renumber(g: Resource) {
+	const found = await preview(g, "renumber");
+	await openForm({
 		title: `${nameOf(g)}: ${t("renumber")}`,
 		method: `POST /etcpve/nodes/{node}/${g.type}/{vmid}/renumber`,
 		of: g,
 		fields: ["newid"],
 		text: t("renumberHelp", g.vmid ?? ""),
+		extra: () => <PreviewObstacle of={g} preview={found} />,
 		verb: t("renumber"),
 		done: async (task, { newid = "" }) => {
 			const here = location.hash;
@@ -240,6 +252,7 @@ const renumber = (g: Resource) =>
 			if (!failure && location.hash === here && here.split("/")[2] === String(g.vmid)) go("guest", newid);
 		},
 	});
+}
 
 /** The actions on one guest that have no button of their own. */
 export function otherOffers(g: Resource, hasSnapshots = true): Offers {

@@ -3,7 +3,20 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { bootingFrom, formerSetting, hasCloudInitDrive, keyToAttach, lacksBootDisk, notBackedUp, usualBus } from "./drives";
-import { addDisk, bootOrder, type Context, disksOf, newVM, onBus, removeLastDisk, withDrivers, withImage, withSource, withSystem } from "./new-vm";
+import {
+	addDisk,
+	bootOrder,
+	type Context,
+	disksOf,
+	followingSystemDisk,
+	newVM,
+	onBus,
+	removeLastDisk,
+	withDrivers,
+	withImage,
+	withSource,
+	withSystem,
+} from "./new-vm";
 
 const plain = { format: { file: { default_key: 1 }, discard: {}, "import-from": {} } };
 const threaded = { format: { ...plain.format, iothread: {} } };
@@ -23,6 +36,11 @@ test("a second disk does not displace the system's", () => {
 	assert.equal(vm.scsi0, "local:32,discard=on,iothread=1");
 	assert.equal(bootOrder(vm), "order=virtio0;net0");
 	assert.deepEqual(disksOf(removeLastDisk(vm)), ["virtio0"]);
+});
+
+test("the small drives follow the system disk, unless they were put elsewhere", () => {
+	const vm = { ...withSource(context, withSystem(context, linux, "win11"), "image"), tpmstate0: "safe:1,version=v2.0" };
+	assert.deepEqual(followingSystemDisk(context, vm, "local", "shared"), { ide2: "shared:cloudinit", efidisk0: "shared:1,efitype=4m,pre-enrolled-keys=1" });
 });
 
 test("Windows 11 gets what its installer demands", () => {

@@ -87,6 +87,17 @@ export function withSystem(context: Context, vm: Draft, ostype: string): Draft {
 	return withTPM(context, withFirmware(context, { ...next, machine: "" }, needs.isSecure ? "ovmf" : ""), needs.isSecure);
 }
 
+/** The change that takes the cloud-init drive, the EFI disk and the TPM state along to another storage of the system disk, unless they were put elsewhere. */
+export function followingSystemDisk({ allocate }: Context, vm: Draft, from: string, to: string): Draft {
+	const change: Draft = {};
+	if (vm.ide2 === `${from}:cloudinit`) change.ide2 = `${to}:cloudinit`;
+	for (const key of ["efidisk0", "tpmstate0"]) {
+		const options = (vm[key] ?? "").split(",").filter((part) => part.includes("=") && !part.startsWith("format="));
+		if (vm[key]?.startsWith(`${from}:`)) change[key] = [allocate(to, "1"), ...options].join(",");
+	}
+	return change;
+}
+
 /** Copies an image into the system disk; "" leaves that disk empty. */
 export function withImage({ rules }: Context, vm: Draft, volid: string): Draft {
 	const disk = systemDisk(vm);

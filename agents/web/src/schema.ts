@@ -15,6 +15,8 @@ export type Property = {
 	default_key?: number;
 	/** It is the default key, but is written with its name. */
 	named?: boolean;
+	/** It has no effect, and gets no field. */
+	ignored?: boolean;
 	alias?: string;
 	keyAlias?: string;
 	/** Another parameter that has to come with it. */

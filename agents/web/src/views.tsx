@@ -57,7 +57,7 @@ export const menu: { group: Text; places: Place[] }[] = [
 			},
 			{ name: "replication", show: lazy(replication, "Replication"), needs: "Sys.Audit", sections: ["otherClusters"] },
 			{ name: "highAvailability", show: lazy(() => import("./views/ha"), "HA"), needs: "Sys.Audit" },
-			{ name: "trash", show: lazy(() => import("./views/trash"), "Trash"), needs: "Sys.Audit" },
+			{ name: "trash", show: lazy(() => import("./views/trash"), "Trash"), needs: "Sys.Audit VM.Allocate VM.Config.Disk" },
 		],
 	},
 	{
@@ -132,6 +132,7 @@ export const kinds: Record<string, Kind> = {
 			{ name: "backups", show: lazy(() => import("./views/guest-backups"), "GuestBackups"), needs: "VM.Backup", anywhere: true },
 			{ name: "replication", show: lazy(replication, "GuestReplication"), needs: "VM.Replicate" },
 			{ name: "firewall", show: lazy(firewall, "GuestFirewall") },
+			{ name: "inGuest", show: lazy(() => import("./views/guest-agent"), "GuestAgent"), needs: "VM.GuestAgent" },
 			{ name: "monitor", show: lazy(consoles, "Monitor"), needs: "Sys.Audit Sys.Modify", only: "qemu" },
 			grants,
 			{ name: "file", show: lazy(file, "GuestFile"), anywhere: true },

@@ -116,7 +116,7 @@ function Review({ title, verb, path, values, done, close }: Reviewed & { close: 
 				{data?.files.map((f) => (
 					<FileChange key={f.path} of={f} />
 				))}
-				{!!data?.files.length && <PlanOf plan={data.plan} />}
+				{!!(data?.files.length || data?.plan?.warnings.length) && <PlanOf plan={data?.plan} />}
 				{!values?.files && <Command of={command("POST", path, values ?? {})} />}
 			</DialogForm>
 		</Dialog>

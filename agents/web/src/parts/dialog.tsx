@@ -151,14 +151,14 @@ type FormProps = {
 /** Changes the number of obstacles in the open form. */
 const CountObstacles = createContext((_by: number) => {});
 
-/** A reason for which the node would refuse a form. The form cannot be sent while it is shown. */
-export function Obstacle({ children }: { children: string }) {
+/** A reason for which the node would refuse a form. The form cannot be sent while it is shown. A mild one passes by itself. */
+export function Obstacle({ children, mild }: { children: string; mild?: boolean }) {
 	const count = useContext(CountObstacles);
 	useLayoutEffect(() => {
 		count(1);
 		return () => count(-1);
 	}, []);
-	return <p class="failure">{children}</p>;
+	return <p class={mild ? "quiet" : "failure"}>{children}</p>;
 }
 
 /** What a dialog asks, above why it was refused and the buttons. */

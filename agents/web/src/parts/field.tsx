@@ -44,6 +44,9 @@ export const isSecret = (name: string) => /password|secret|^(client-key|eab-hmac
 const obvious =
 	/^(id|tags|hotplug|compress|ostype|node|vmid|newid|comments?|description|sshkeys|expire|enable|disable|firstname|lastname|email|users|groups|roles|tokens)$/;
 const isLong = (name: string) => /^(description|notes|ssh-public-keys|sshkeys|certificates|key|keyring|data|body|known-hosts|allowed-signers)$/.test(name);
+const hasLines = (name: string, rule: Property) => isLong(name) || (/^(content|input-data)$/.test(name) && !!rule.maxLength);
+/** What the API answers in the place of a secret. */
+const isMask = (value: string) => /^\*{3,}$/.test(value);
 export const isOn = (value: unknown) => /^(1|on|yes|true)$/i.test(String(value));
 
 /** Switches whose default depends on more than the form knows. They offer the default as a third choice. */
@@ -77,7 +80,7 @@ function controlOf(name: string, rule: Property): Control | undefined {
 function isTyped(key: string, rule: Property): boolean {
 	const isChosen = rule.type === "boolean" || !!rule.enum;
 	const hasParts = rule.type === "array" || typeof rule.format === "object";
-	return !isChosen && !hasParts && !isSecret(key) && !isLong(key) && !/^(value|keys|secret-key)$/.test(key);
+	return !isChosen && !hasParts && !isSecret(key) && !hasLines(key, rule) && !/^(value|keys|secret-key)$/.test(key);
 }
 
 export function Field(props: FieldProps) {
@@ -107,7 +110,7 @@ export function Field(props: FieldProps) {
 	const control = { common, value, set: props.set, usual: defaultOf(rule), from: props.choices?.[name] ?? [] };
 	return (
 		<div
-			class={`field ${error ? "wrong" : warning ? "doubtful" : ""} ${isSwitch ? "switch" : ""} ${props.long || isLong(name) || Own === GuestPicker ? "long" : ""}`}
+			class={`field ${error ? "wrong" : warning ? "doubtful" : ""} ${isSwitch ? "switch" : ""} ${props.long || hasLines(name, rule) || Own === GuestPicker ? "long" : ""}`}
 		>
 			<label for={id} id={`${id}-label`}>
 				{label}
@@ -137,6 +140,8 @@ function Input({ field, ...control }: ControlProps & { field: FieldProps }) {
 	const { common, value, set, usual } = control;
 	const own = useChoices(name, rule);
 	const [suggested, suggest] = useSuggestions(name);
+	const [mask] = useState(isMask(value) ? value : "");
+	if (mask) return <StoredSecret {...control} mask={mask} field={field} />;
 	const from = field.choices?.[name] ?? own;
 	if (from && isList(rule)) return <Several {...control} from={from} />;
 	if (from) {
@@ -159,7 +164,7 @@ function Input({ field, ...control }: ControlProps & { field: FieldProps }) {
 		value: codec.read(value),
 		onInput: (e: { currentTarget: { value: string } }) => set(codec.write(e.currentTarget.value)),
 	};
-	if (isLong(name)) return <textarea {...text} rows={Math.min(16, Math.max(3, text.value.split("\n").length))} />;
+	if (hasLines(name, rule)) return <textarea {...text} rows={Math.min(16, Math.max(3, text.value.split("\n").length))} />;
 	if (name === "expire") return <input type="date" {...text} />;
 	if (rule.type === "integer" || rule.type === "number")
 		return <input type="number" {...text} step={rule.type === "number" ? "any" : undefined} min={rule.minimum} max={rule.maximum} />;
@@ -176,6 +181,29 @@ function Input({ field, ...control }: ControlProps & { field: FieldProps }) {
 	);
 }
 
+/** A secret that is set. Its field is empty, which keeps it; a button removes it. */
+function StoredSecret({ common, value, set, mask, field }: ControlProps & { mask: string; field: FieldProps }) {
+	const codec = codecOf(field.name, field.rule);
+	const isRemoved = value === "";
+	const text = {
+		...common,
+		required: false,
+		placeholder: t(isRemoved ? "secretIsRemoved" : "secretStays"),
+		value: value === mask ? "" : codec.read(value),
+		onInput: (e: { currentTarget: { value: string } }) => set(codec.write(e.currentTarget.value) || mask),
+	};
+	return (
+		<span class="joined">
+			{isLong(field.name) ? <textarea {...text} rows={3} /> : <input type="password" {...text} autocomplete="new-password" />}
+			{!common.required && (
+				<button type="button" onClick={() => set(isRemoved ? mask : "")}>
+					{t(isRemoved ? "keepStored" : "remove")}
+				</button>
+			)}
+		</span>
+	);
+}
+
 /** Keys of property strings that show without unfolding, set or not, in this order. */
 const popular =
 	`start-address end-address bridge tag firewall ip gw ip6 gw6 keep-last keep-daily keep-weekly keep-monthly keep-yearly order up down host mapping cputype type path
@@ -185,7 +213,7 @@ const popular =
 function isEditable(keys: Properties, key: string, value?: string): boolean {
 	const rule = keys[key] ?? {};
 	if (rule.alias || rule.keyAlias || (key === "size" && (keys.file || keys.volume))) return false;
-	return !!value || (key !== "legacy" && !rule.description?.startsWith("Has no effect"));
+	return !!value || (key !== "legacy" && !rule.ignored);
 }
 
 /** The keys of a property string, such as those of a disk, as fields of their own. */

@@ -147,7 +147,7 @@ function request(form: Form, rules: Properties, before: Typed, changed: Typed, s
 		else if (value === "") cleared.push(name);
 	}
 	if (!rules.delete || rules.delete.type === "boolean") {
-		if (!form.whole) for (const name of cleared) values[name] = "";
+		for (const name of cleared) values[name] = "";
 	} else if (cleared.length > 0) values.delete = rules.delete.type === "array" ? cleared : cleared.join(",");
 	if (rules.digest && before.digest) values.digest = before.digest;
 	const [verb, path] = form.method.split(" ") as [Verb, string];
@@ -173,13 +173,16 @@ const textsOf = (rules: Properties, values: Record<string, unknown> = {}): Typed
 const differing = (from: Typed, to: Typed, names: string[]): Typed =>
 	Object.fromEntries(names.filter((name) => (from[name] ?? "") !== (to[name] ?? "")).map((name) => [name, to[name] ?? ""]));
 
-/** Moves the reason for refusing a property string to the field of the key that it names: "net0.ip: …". */
-function atFields(refused: Refusal, placed: Set<string>): Refusal {
-	const errors = Object.entries(refused.errors ?? {}).map(([name, reason]) => {
-		const field = [...placed].find((one) => one.startsWith(`${name}.`) && reason.includes(`${one}: `));
-		return field ? [field, reason.split(`${field}: `)[1]] : [name, reason];
-	});
-	return new Refusal(refused.status, refused.message, Object.fromEntries(errors));
+/** Moves the reason for refusing a key of a property string, such as "net0.ip", to its parameter unless the key has a field of its own. */
+function atFields(refused: Refusal, rules: Properties, placed: Set<string>): Refusal {
+	const errors: Typed = {};
+	for (const [path, reason] of Object.entries(refused.errors)) {
+		const [name = "", key = ""] = path.split(".");
+		const isNamed = !!key && !placed.has(path) && Object.keys(keysOf(rules, name)).length > 1;
+		const at = placed.has(path) ? path : name;
+		errors[at] = [errors[at], isNamed ? `${labelOf(path)}: ${reason}` : reason].filter(Boolean).join(" ");
+	}
+	return new Refusal(refused.status, refused.message, errors);
 }
 
 function FormDialog({ form, rules: all, close }: { form: Form; rules: Properties; close: () => void }) {
@@ -233,7 +236,7 @@ function FormDialog({ form, rules: all, close }: { form: Form; rules: Properties
 		if (wrong.length > 0) throw new Refusal(400, "", Object.fromEntries(wrong));
 		if (form.values && Object.keys(changed).length === 0) return;
 		await checkGuest();
-		const answer = await ask(...request(form, rules, await current(), changed, values)).catch((e) => Promise.reject(atFields(refusal(e), placed)));
+		const answer = await ask(...request(form, rules, await current(), changed, values)).catch((e) => Promise.reject(atFields(refusal(e), rules, placed)));
 		const why = await earlyFailure(answer);
 		if (why) throw new Refusal(500, why);
 		begun(form.title, answer, () => openForm({ ...form, begin: typed }));

@@ -39,6 +39,7 @@ const shapes: Record<string, string> = {
 	summary: chart,
 	console: prompt,
 	monitor: prompt,
+	inGuest: prompt,
 	hardware: chip,
 	mappings: chip,
 	san: "M2 2.5h12v3.5H2zM2 10h12v3.5H2zM5.5 6v4M10.5 6v4",

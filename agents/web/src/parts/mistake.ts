@@ -10,6 +10,11 @@ import { FormSubject } from "./choices";
 /** How long the typing pauses before the node is asked, in milliseconds. */
 const pause = 500;
 
+function adviceOn({ reason, format, character }: { reason: string; format?: string; character?: string }): string {
+	const leaveOut = character && (character.trim() ? t("leaveOutCharacter", character) : t("leaveOutSpaces"));
+	return hintFor(format) ?? (leaveOut || plainly(reason));
+}
+
 /** The text to show at a field. A refusal of the whole form counts until the value changes. An empty value is not checked. */
 export function useMistake(name: string, value: string, refusal: string | undefined, isChecked: boolean): string | undefined {
 	const { method } = useContext(FormSubject);
@@ -21,7 +26,7 @@ export function useMistake(name: string, value: string, refusal: string | undefi
 		const stale = new AbortController();
 		const check = async () => {
 			const mistake = await mistakeIn(method, name, value, stale.signal).catch(() => null); // sending the form checks it again
-			if (!stale.signal.aborted) setFound(mistake ? (hintFor(mistake.format) ?? plainly(mistake.reason)) : undefined);
+			if (!stale.signal.aborted) setFound(mistake ? adviceOn(mistake) : undefined);
 		};
 		const timer = setTimeout(check, refusal || found ? 0 : pause);
 		return () => {

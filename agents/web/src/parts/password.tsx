@@ -3,15 +3,18 @@
 import { t } from "../texts";
 import { Setting, type Typed, useEditor } from "./form";
 
-export function NewPassword({ label, help }: { label?: string; help?: string }) {
-	const { values } = useEditor();
+export function NewPassword({ name = "password", label, help }: { name?: string; label?: string; help?: string }) {
+	const { values, before } = useEditor();
 	return (
 		<>
-			<Setting name="password" label={label} help={help ?? ""} />
-			<Setting name="password-again" label={t("repeatPassword")} rule={{}} required={!!values.password} />
+			<Setting name={name} label={label} help={help ?? ""} />
+			<Setting name="password-again" label={t("repeatPassword")} rule={{}} required={!!values[name] && values[name] !== before[name]} />
 		</>
 	);
 }
 
-/** The check of a form with a NewPassword. */
-export const checkPassword = (values: Typed) => ({ "password-again": (values.password ?? "") !== (values["password-again"] ?? "") && t("passwordsDiffer") });
+/** The check of a form with a NewPassword. Stored is what the form has got in the place of the present password. */
+export function checkPassword(values: Typed, name = "password", stored = "") {
+	const typed = values[name] === stored ? "" : (values[name] ?? "");
+	return { "password-again": typed !== (values["password-again"] ?? "") && t("passwordsDiffer") };
+}

@@ -15,8 +15,21 @@ const partsOf = (text: string) => text.split(",").filter(Boolean);
 /** Reads a property string. */
 export const split = (keys: Properties, text: string): Record<string, string> => Object.assign({}, ...partsOf(text).map((part) => valuesOf(keys, part)));
 
-/** A property string with another value for one key, or without the key if the value is "". The other parts keep their order and spelling. */
+/**
+ * A property string with another value for one key, or without the key if the value is "". The other parts keep their order and spelling.
+ * A required key that has no field comes with the first other key, and goes with the last.
+ */
 export function withKey(keys: Properties, text: string, key: string, value: string): string {
+	const changed = withPart(keys, text, key, value);
+	const [hidden, rule] = Object.entries(keys).find(([name, one]) => name !== key && one.ignored && !one.optional) ?? [];
+	const usual = rule?.enum?.[0];
+	if (!hidden || !usual || !changed) return changed;
+	const { [hidden]: present, ...others } = split(keys, changed);
+	if (!present) return withPart(keys, changed, hidden, usual);
+	return present === usual && Object.keys(others).length === 0 ? "" : changed;
+}
+
+function withPart(keys: Properties, text: string, key: string, value: string): string {
 	const parts = partsOf(text);
 	const now = { ...split(keys, text), [key]: value };
 	const at = parts.findIndex((part) => key in valuesOf(keys, part));

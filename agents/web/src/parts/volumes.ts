@@ -12,12 +12,16 @@ export type Volume = {
 	/** The specific content type of a guest's volume. */
 	vtype?: string;
 	size: number;
+	used?: number;
 	ctime?: number;
 	notes?: string;
 	protected?: number;
 	vmid?: number;
 	/** It is the backup of an earlier guest that had this VMID. */
 	former?: number;
+	/** The trash entry that lists it, and the name that its guest had. */
+	trash?: string;
+	"trash-name"?: string;
 	subtype?: string;
 	format?: string;
 	verification?: { state: string };
@@ -78,13 +82,6 @@ export async function lastBackups(resources: Resource[]): Promise<Map<number, nu
 	const times = new Map<number, number>();
 	for (const { vmid = 0, ctime = 0 } of backups.filter((b) => !b.former)) times.set(vmid, Math.max(ctime, times.get(vmid) ?? 0));
 	return times;
-}
-
-/** The other guests whose disks are based on some of a template's volumes. */
-export async function clonesOf(template: Resource, volids: string[]): Promise<string[]> {
-	const users = volids.map((volume) => ask<Result<"/etcpve/volume-users">>("GET", "/etcpve/volume-users", { storage: volume.split(":")[0], volume }));
-	const others = (await Promise.all(users)).flat().filter((g) => g.vmid !== template.vmid);
-	return [...new Set(others.map((g) => guestName(g.vmid)))];
 }
 
 /** A sentence that names the guests which use a storage, or one volume as a node sees it; "" if none does. */

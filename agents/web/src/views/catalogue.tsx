@@ -2,7 +2,7 @@
 
 import { useState } from "preact/hooks";
 import { at, fill } from "../api";
-import { actionColumn, Buttons, MenuButton, type Offers } from "../parts/actions";
+import { actionColumn, Buttons, type Offers } from "../parts/actions";
 import { choice } from "../parts/choices";
 import { Filter } from "../parts/controls";
 import { Dialog, show, showPanel } from "../parts/dialog";
@@ -63,11 +63,7 @@ export function SystemSetting(props: VolumeProps) {
 	const mayDownload = may("Sys.AccessNetwork") && (content === "vztmpl" || may("Datastore.AllocateTemplate"));
 	const { data } = useLoad<Typed[]>(mayDownload ? listPath(node, content) : "", {}, once);
 	const published = data?.flatMap(({ name, headline, comment }) => (name ? choice(name, t("isDownloaded", headline ?? comment ?? name)) : []));
-	return (
-		<VolumeSetting {...props} last={published} uploads>
-			{content === "vztmpl" && published?.length === 0 && <MenuButton name={t("more")} about={t("template")} of={sourceOffers()} />}
-		</VolumeSetting>
-	);
+	return <VolumeSetting {...props} last={published} uploads offers={content === "vztmpl" && published?.length === 0 ? sourceOffers() : []} />;
 }
 
 function Catalogue({ of: s, content, close }: { of: Resource; content: string; close: () => void }) {

@@ -23,7 +23,7 @@ export function GuestConsole({ of: g }: { of: Resource }) {
 	const path = guestPath(g);
 	const { data: config, failure } = useLoad<Typed>(g.type === "qemu" ? `${path}/config` : "", { current: 1 });
 	const [chosen, choose] = useState<string>();
-	if (!isUp(g)) return <p class="nothing">{t("notRunning")}</p>;
+	if (!isUp(g)) return <p class="nothing">{t(g.template ? "templateHasNoConsole" : "notRunning")}</p>;
 	if (g.type === "lxc") return <LastingShell of={g} path={path} />;
 	if (!config) return <p class="nothing">{failure ? `${t("again")} ${explain(failure)}` : t("loading")}</p>;
 	const instead = /serial\d/.exec(config.vga ?? "")?.[0];

@@ -136,7 +136,7 @@ function VM({ values, set, get, rules }: Editor) {
 	const isWindows = model.isWindows(values.ostype);
 	const disk = (key: string, i: number) => (
 		<div class="fields device" key={i}>
-			<NewVolume name={key} {...where} />
+			<NewVolume name={key} {...where} along={i === 0 ? (from, to) => model.followingSystemDisk(context, values, from, to) : undefined} />
 			<Bus name={key} move={(bus) => set(model.onBus(context, values, key, bus))} />
 			<DiskSwitches name={key} />
 		</div>
@@ -190,6 +190,7 @@ function VM({ values, set, get, rules }: Editor) {
 					<Setting name="ciuser" />
 					<Setting name="cipassword" help="" />
 					<Addresses name="ipconfig0" />
+					<NewVolume name="ide2" {...where} sized={false} label={t("cloudInitStorage")} />
 					<Setting name="sshkeys" />
 				</Part>
 			)}

@@ -1,31 +1,39 @@
 // The fields of a guest's disks, drives and network devices. Creating a guest and changing its hardware use the same ones.
 
-import type { ComponentChildren } from "preact";
-import { useContext, useLayoutEffect, useState } from "preact/hooks";
-import { at, type Result } from "../api";
+import { useContext, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { at, fill, type Result } from "../api";
 import { bytes, sizeOf } from "../numbers";
+import type { Offers } from "../parts/actions";
 import { type Choice, type ControlProps, FormSubject, named, Options, storagesFor } from "../parts/choices";
 import { Field, Switch } from "../parts/field";
-import { Setting, Settings, useEditor, usePlaced } from "../parts/form";
+import { Setting, Settings, type Typed, useEditor, usePlaced } from "../parts/form";
 import { once, useLoad } from "../parts/load";
 import { gatewayWarning } from "../parts/mistake";
-import { UploadButton } from "../parts/upload-button";
 import { formatOn, useVolumes, type Volume } from "../parts/volumes";
 import { may } from "../rights";
 import { diskContent, useStore } from "../store";
 import { labelOf, t } from "../texts";
+import { Arrival } from "./arrival";
 
 export type Where = { kind: string; node: string };
 
+type NewVolumeProps = Where & {
+	name: string;
+	sized?: boolean;
+	label?: string;
+	/** What else changes with its storage. */
+	along?: (from: string, to: string) => Typed;
+};
+
 /** The storage and the size of a volume that is to be allocated. Sized is false where the size is not the user's choice. */
-export function NewVolume({ name, kind, node, sized = true, label }: Where & { name: string; sized?: boolean; label?: string }) {
+export function NewVolume({ name, kind, node, sized = true, label, along }: NewVolumeProps) {
 	const { get, set, errors } = useEditor();
 	const path = `${name}.${kind === "lxc" ? "volume" : "file"}`;
 	usePlaced(path, `${name}.import-from`);
 	const storages = storagesFor(useStore((s) => s.resources) ?? [], { node, content: diskContent(kind) });
 	const [storage = "", size = ""] = get(path).split(":");
 	const hasFormat = kind === "qemu" && size !== "cloudinit";
-	const choose = (id: string) => set({ [path]: `${id}:${size}`, ...(hasFormat && { [`${name}.format`]: formatOn(id) }) });
+	const choose = (id: string) => set({ ...along?.(storage, id), [path]: `${id}:${size}`, ...(hasFormat && { [`${name}.format`]: formatOn(id) }) });
 	useLayoutEffect(() => {
 		if (storages[0] && !storages.some((s) => s.value === storage)) choose(storages[0].value);
 	}, [node, name]);
@@ -65,9 +73,9 @@ export type VolumeProps = {
 	/** Choices before and after the files. */
 	first?: Choice[];
 	last?: Choice[];
-	/** A file can be uploaded from the form. The children are further buttons. */
+	/** A file can be uploaded or downloaded from the form, also in the ways of offers. */
 	uploads?: boolean;
-	children?: ComponentChildren;
+	offers?: Offers;
 	required?: boolean;
 	help?: string;
 	set?: (value: string) => void;
@@ -75,12 +83,14 @@ export type VolumeProps = {
 };
 
 /** One of the files of a kind on a node's storages. */
-export function VolumeSetting({ node, content, first = [], last = [], help = "", uploads, children, ...setting }: VolumeProps) {
+export function VolumeSetting({ node, content, first = [], last = [], help = "", uploads, offers, ...setting }: VolumeProps) {
 	const volumes = useVolumes(node, content).volumes?.filter((v) => !/\.(ov[af]|vmx)$/i.test(v.volid));
-	const storage = useStore((s) => s.resources)?.find((s) => s.type === "storage" && s.node === node && s.content?.includes(content));
 	const isEmpty = volumes?.length === 0 && last.length === 0;
 	const advice = t(may("Datastore.AllocateTemplate") ? "noMedium" : "askForMedium");
-	const { get } = useEditor();
+	const { get, set } = useEditor();
+	const latest = useRef(setting);
+	latest.current = setting; // the form has changed by the time that a file arrives
+	const choose = (volid: string) => (latest.current.set ? latest.current.set(volid) : set({ [setting.name]: volid }));
 	const chosen = setting.value ?? get(setting.name);
 	const isUnlisted = chosen.includes(":") && !!volumes && !volumes.some((v) => v.volid === chosen);
 	const field = (
@@ -96,10 +106,7 @@ export function VolumeSetting({ node, content, first = [], last = [], help = "",
 	return (
 		<div class="field">
 			{field}
-			<span class="buttons">
-				{storage && may("Datastore.AllocateTemplate") && <UploadButton to={storage} contentOf={() => content} />}
-				{children}
-			</span>
+			<Arrival node={node} content={content} label={setting.label} known={volumes} offers={offers} choose={choose} />
 		</div>
 	);
 }
@@ -143,11 +150,13 @@ export function ExistingVolume({ name }: { name: string }) {
 /** An address that is given by the network, typed, or left out. */
 function Address({ common, value, set }: ControlProps) {
 	const modes = common.name.endsWith("6") ? "auto dhcp" : "dhcp";
+	const editor = useEditor();
 	const [typing, setTyping] = useState(false);
 	const isStatic = typing || value.includes("/");
 	const choose = (mode: string) => {
 		setTyping(mode === "static");
-		set(mode === "static" ? "" : mode);
+		if (mode === "static") set("");
+		else editor.set({ [common.name]: mode, [common.name.replace(/ip(6?)$/, "gw$1")]: "" });
 	};
 	return (
 		<span class="joined">
@@ -178,14 +187,13 @@ function Address({ common, value, set }: ControlProps) {
 
 /** The addresses of a container's network device, or those that cloud-init gives a VM. */
 export function Addresses({ name }: { name: string }) {
-	const { get, set } = useEditor();
+	const { get } = useEditor();
 	return (
 		<>
 			{["", "6"].map((family) => {
 				const [ip, gateway] = [`${name}.ip${family}`, `${name}.gw${family}`];
-				const change = (value: string) => set({ [ip]: value, ...(/^(dhcp|auto)$/.test(value) && { [gateway]: "" }) });
 				return [
-					<Setting key={ip} name={ip} label={family ? "IPv6" : "IPv4"} help="" control={Address} set={change} />,
+					<Setting key={ip} name={ip} label={family ? "IPv6" : "IPv4"} help="" control={Address} />,
 					(get(ip).includes("/") || get(gateway)) && <Setting key={gateway} name={gateway} help="" warning={gatewayWarning(get(gateway), get(ip))} />,
 				];
 			})}
@@ -201,13 +209,23 @@ function useBridgeWarning(bridge: string): string | undefined {
 	return bridges && !bridges.some((b) => b.iface === bridge) ? t("notOnNode", bridge) : undefined;
 }
 
+/** Why a guest with a VLAN tag would not start. */
+function useTagWarning(bridge: string, tag: string): string | undefined {
+	const { node } = useContext(FormSubject);
+	const path = node && bridge && tag ? fill("/etcpve/nodes/{node}/vlan-check", { node }) : "";
+	const obstacle = useLoad<Result<"/etcpve/nodes/*/vlan-check">>(path, { bridge, tag }, once).data?.obstacle;
+	return obstacle && t("tagKeepsFromStarting", obstacle);
+}
+
 /** What a network device is connected to. */
 export function Card({ name, kind }: { name: string; kind: string }) {
-	const warning = useBridgeWarning(useEditor().get(`${name}.bridge`));
+	const { get } = useEditor();
+	const warning = useBridgeWarning(get(`${name}.bridge`));
+	const tagWarning = useTagWarning(get(`${name}.bridge`), get(`${name}.tag`));
 	return (
 		<>
 			<Setting name={`${name}.bridge`} help={t("bridgeHelp")} warning={warning} />
-			<Setting name={`${name}.tag`} help={t("vlanHelp")} />
+			<Setting name={`${name}.tag`} help={t("vlanHelp")} warning={tagWarning} />
 			{kind === "lxc" ? <Addresses name={name} /> : <Setting name={`${name}.model`} help={t("modelHelp")} />}
 			<Setting name={`${name}.firewall`} help={t("cardFirewallHelp")} />
 		</>

@@ -1,6 +1,6 @@
 // The backups of a guest on all nodes, and the actions on a backup wherever it is listed.
 
-import { ask, at, fill } from "../api";
+import { ask, at } from "../api";
 import { type Settings as Config, isCD, isCloudInit, isDrive, notBackedUp } from "../drives";
 import { backUp } from "../guest-backup";
 import { bytes, moment } from "../numbers";
@@ -13,8 +13,8 @@ import { once, useLoad, useResult } from "../parts/load";
 import { showText } from "../parts/log";
 import { Section } from "../parts/register";
 import { type Column, Table } from "../parts/table";
-import { sure } from "../parts/task";
-import { allBackups, type Backup, usedBy, type Volume } from "../parts/volumes";
+import { removeVolume } from "../parts/volume-removal";
+import { allBackups, type Backup, type Volume } from "../parts/volumes";
 import { may } from "../rights";
 import { diskContent, guestPath, isUp, nameOf, type Resource, snapshot, useStore } from "../store";
 import { labelOf, t } from "../texts";
@@ -106,16 +106,7 @@ export function volumeOffers(node: string, v: Volume, guest?: Resource, storage?
 	const path = "/nodes/{node}/storage/{storage}/content/{volume...}";
 	const of = { node, storage: v.volid.split(":")[0], volume: v.volid };
 	const mayRemove = may(v.content === "backup" ? "Datastore.Allocate Datastore.AllocateSpace" : "Datastore.Allocate", storage);
-	const remove = mayRemove && {
-		name: t("remove"),
-		off: !!v.protected,
-		act: async () => {
-			const users = v.content === "backup" ? "" : await usedBy(of.storage ?? "", { volid: v.volid, node });
-			// The node removes no disk that a guest needs.
-			const obstacle = /^(images|rootdir)$/.test(v.content) && users && users !== t("usersUnknown") ? `${users} ${t("detachFirst")}` : undefined;
-			sure({ to: v.volid, name: t("remove"), text: `${t("sureErase", v.volid)} ${obstacle ? "" : users}`, obstacle, call: ["DELETE", fill(path, of)] });
-		},
-	};
+	const remove = mayRemove && { name: t("remove"), off: !!v.protected, act: () => removeVolume(node, v) };
 	if (v.content !== "backup") return [remove];
 	return [
 		guest?.node === node && { name: t("restore"), act: () => restore(node, v, guest) },

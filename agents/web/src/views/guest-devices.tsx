@@ -22,6 +22,8 @@ import type { Offers } from "../parts/actions";
 import { choice, listOf, storagesFor } from "../parts/choices";
 import { Ordered } from "../parts/controls";
 import { type Editor, type Form, Part, Setting, Settings, type Typed, useEditor } from "../parts/form";
+import { checkPassword, NewPassword } from "../parts/password";
+import { PreviewObstacle, preview } from "../parts/preview";
 import { QuotaLeft } from "../parts/quota";
 import { configFile, useBackedUpMountPoints } from "../parts/status";
 import { formatOn, newDisk } from "../parts/volumes";
@@ -96,6 +98,7 @@ function formOf(g: Resource, key: string, value: string): Partial<Form> {
 			)),
 			title: t("processors"),
 		};
+	if (key === "cipassword") return { body: () => <NewPassword name={key} />, check: (values) => checkPassword(values, key, value) };
 	if (key === "boot") return { body: (editor) => <BootOrder {...editor} /> };
 	if (/^ipconfig\d/.test(key))
 		return {
@@ -296,7 +299,7 @@ export function additions(g: Resource, values: Typed, fits: (key: string) => boo
 
 /** Grows a disk by a number of GiB, and shows the size that it will have. */
 export async function resize(g: Resource, disk: string) {
-	const config = await readConfig(g);
+	const [config, found] = await Promise.all([readConfig(g), preview(g, "resize", { disk })]);
 	const size = sizeOf(/size=([^,]+)/.exec(String(config[disk]))?.[1]);
 	const body = ({ values }: Editor) => (
 		<Setting
@@ -310,7 +313,7 @@ export async function resize(g: Resource, disk: string) {
 	await guestForm(g, "resize", "PUT /resize", {
 		text: `${t("resizeHelp", disk)} ${g.type === "qemu" ? t("enlargePartitions") : ""}`,
 		body,
-		extra: () => <QuotaLeft pool={g.pool} />,
+		extra: () => (found.obstacle ? <PreviewObstacle of={g} preview={found} /> : <QuotaLeft pool={g.pool} />),
 		fixed: { disk, digest: String(config.digest) },
 		prepare: (values, { growth }) => ({ ...values, size: `+${growth}G` }),
 		brief: true,

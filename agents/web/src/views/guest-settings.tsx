@@ -1,16 +1,19 @@
 // The settings of a guest, in four views. Each setting is shown as it is asked for and as it is in effect.
 
-import { fill } from "../api";
+import { ask, fill } from "../api";
 import { bootDevices, hasCloudInitDrive, isCD, isDrive, optionsIn } from "../drives";
 import { configure, readConfig } from "../guest-form";
 import { collator } from "../numbers";
 import { actionColumn, Buttons, MenuButton, type Offer, type Offers, perform } from "../parts/actions";
 import { type Typed, useRules } from "../parts/form";
 import { useLoad } from "../parts/load";
+import { showText } from "../parts/log";
+import { preview } from "../parts/preview";
 import { State } from "../parts/state";
 import { Complaints, configFile, type FileStatus, useStatus } from "../parts/status";
 import { type Column, Table } from "../parts/table";
 import { run, sure } from "../parts/task";
+import { volumeRemovalText } from "../parts/volume-removal";
 import { isRoot, may } from "../rights";
 import type { Properties, Property } from "../schema";
 import { guestMethod, guestPath, nameOf, type Resource } from "../store";
@@ -72,6 +75,13 @@ export const GuestNetwork = ({ of }: { of: Resource }) => <Entries of={of} part=
 export const GuestCloudInit = ({ of }: { of: Resource }) => <Entries of={of} part="cloudInit" />;
 export const GuestOptions = ({ of }: { of: Resource }) => <Entries of={of} part="options" />;
 
+/** Shows what the cloud-init drive gets when it is made next. */
+async function showGenerated(g: Resource) {
+	const path = fill("/nodes/{node}/qemu/{vmid}/cloudinit/dump", g);
+	const parts = await Promise.all(["user", "network", "meta"].map(async (type) => `# ${type}\n${await ask("GET", path, { type })}`));
+	showText(`${nameOf(g)}: ${t("generatedData")}`, parts.join("\n"));
+}
+
 const waits = (s: Entry) => s.pending !== undefined || !!s.delete;
 
 function Entries({ of: g, part }: { of: Resource; part: Part }) {
@@ -121,7 +131,13 @@ function Entries({ of: g, part }: { of: Resource; part: Part }) {
 			{changes && (
 				<div class="bar">
 					<MenuButton name={t("add")} of={rows ? additions(g, values, (key) => !!rules?.[key] && partOf(g, key) === part && mayChange(key)) : []} />
-					<Buttons of={[{ name: t("allSettings"), off: !data, act: everything }, part === "cloudInit" && { name: t("regenerate"), act: regenerate }]} />
+					<Buttons
+						of={[
+							{ name: t("allSettings"), off: !data, act: everything },
+							part === "cloudInit" && { name: t("regenerate"), act: regenerate },
+							part === "cloudInit" && { name: t("generatedData"), act: () => showGenerated(g) },
+						]}
+					/>
 				</div>
 			)}
 			{part === "cloudInit" && data && !hasCloudInitDrive(values) && <p class="alert warn">{t("noCloudInitDrive")}</p>}
@@ -144,11 +160,19 @@ function offersFor(g: Resource, s: Entry, values: Typed, ignored: boolean): Offe
 	const remove = async () => {
 		const now = await readConfig(g);
 		const volume = String(now[s.key]).split(",")[0] ?? "";
-		const text = unused ? t("sureErase", volume) : hasVolume ? t("sureDetach", volume) : t("sureRemoveDevice", device, String(now[s.key]));
+		const found = unused ? await preview(g, "delete-disk", { disk: s.key }) : {};
+		const erasure = found.removed?.length === 0 && !found.obstacle ? t("sureDropUnused", volume) : volumeRemovalText(volume, found["trash-days"]);
+		const text = unused ? erasure : hasVolume ? t("sureDetach", volume) : t("sureRemoveDevice", device, String(now[s.key]));
 		const boots = hasVolume && bootDevices(now as Typed).includes(s.key);
 		const options = hasVolume ? optionsIn(String(now[s.key])) : [];
 		const losses = [options.length > 0 && t("losesOptions", options.join(", ")), boots && t("leavesBootOrder")];
-		sure({ to, name, text: [text, ...losses].filter(Boolean).join(" "), call: ["PUT", config, { delete: s.key, digest: String(now.digest) }] });
+		sure({
+			to,
+			name,
+			text: [text, ...losses].filter(Boolean).join(" "),
+			obstacle: found.obstacle,
+			call: ["PUT", config, { delete: s.key, digest: String(now.digest) }],
+		});
 	};
 	return [
 		isDisk && { name: t("resize"), act: () => resize(g, s.key) },

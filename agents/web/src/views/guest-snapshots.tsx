@@ -39,7 +39,7 @@ export function GuestSnapshots({ of: g }: { of: Resource }) {
 	const path = `${guestPath(g)}/snapshot`;
 	const { data, failure } = useLoad<Snapshot[]>(path);
 	const guest = nameOf(g);
-	const hasSnapshots = useHasSnapshots(g);
+	const hasSnapshots = useHasSnapshots(g) && !g.template;
 	const settings = async (s: Snapshot) => {
 		const lines = Object.entries(await ask<object>("GET", path + at`/${s.name}/config`)).filter(([key]) => key !== "digest");
 		showText(`${guest}: ${s.name}`, lines.map((line) => line.join(": ")).join("\n"));

@@ -3,9 +3,10 @@
 import { ask, fill } from "../api";
 import { storagesFor } from "../parts/choices";
 import { textOf } from "../parts/codec";
-import { openForm } from "../parts/form";
+import { openForm, Part, Setting } from "../parts/form";
 import type { Row } from "../parts/register";
-import type { Volume } from "../parts/volumes";
+import { formatOn, type Volume } from "../parts/volumes";
+import { go } from "../router";
 import { type Resource, snapshot } from "../store";
 import { t } from "../texts";
 
@@ -34,13 +35,14 @@ function Differences({ of }: { of: Row[] }) {
 }
 
 /** The drives and the boot order. With a bus, all disks move there in that order. The EFI disk is 1: it is made anew. */
-function drives(found: Metadata, storage: string, bus: string, boot: string) {
+function drives(found: Metadata, storage: string, format: string, bus: string, boot: string) {
+	const asFormat = format && `,format=${format}`;
 	const order = textOf(found["create-args"].boot).replace("order=", "").split(";");
 	const moved = (key: string) => (bus && order.includes(key) ? `${bus}${order.indexOf(key)}` : key);
 	const all: Record<string, string> = {};
 	for (const [key, disk] of Object.entries(found.disks ?? {}))
-		all[moved(key)] = disk === 1 ? `${storage}:1,efitype=4m` : `${storage}:0,import-from=${disk.volid}`;
-	for (const [key, options] of Object.entries(found["state-disks"] ?? {})) all[key] = `${storage}:1,${options}`;
+		all[moved(key)] = disk === 1 ? `${storage}:1,efitype=4m${asFormat}` : `${storage}:0,import-from=${disk.volid}${asFormat}`;
+	for (const [key, options] of Object.entries(found["state-disks"] ?? {})) all[key] = `${storage}:1,${options}${asFormat}`;
 	return { all, boot: boot.replace(/\w+/g, moved) };
 }
 
@@ -57,7 +59,16 @@ export async function importGuest(s: Resource, v: Volume) {
 		method: "POST /nodes/{node}/qemu",
 		of: s,
 		text: networks.length > 0 ? t("importCards") : undefined,
-		extra: () => <Differences of={found.warnings ?? []} />,
+		extra: ({ diskStorage = "" }) => (
+			<>
+				{formatOn(diskStorage) && (
+					<Part>
+						<Setting name="diskFormat" label={t("format")} help={t("importFormatHelp")} rule={{ enum: ["qcow2", "raw"], default: formatOn(diskStorage) }} />
+					</Part>
+				)}
+				<Differences of={found.warnings ?? []} />
+			</>
+		),
 		fields: ["vmid", "name", "cores", "memory", "diskStorage", "diskBus", "scsihw", ...networks.map(fieldOf)],
 		labels: {
 			diskStorage: t("storage"),
@@ -71,8 +82,9 @@ export async function importGuest(s: Resource, v: Volume) {
 		},
 		content: "vm-vol",
 		begin: Object.fromEntries(Object.entries({ ...found["create-args"], vmid, diskStorage: firstStorage }).map(([key, value]) => [key, textOf(value)])),
-		prepare: ({ diskStorage, diskBus, ...values }) => {
-			const { all, boot } = drives(found, textOf(diskStorage), textOf(diskBus), textOf(values.boot));
+		prepare: ({ diskStorage, diskBus, ...values }, { diskFormat }) => {
+			const usual = formatOn(textOf(diskStorage));
+			const { all, boot } = drives(found, textOf(diskStorage), usual && (diskFormat || usual), textOf(diskBus), textOf(values.boot));
 			if (boot) values.boot = boot;
 			for (const [key, drive] of Object.entries(all)) values[key] ??= drive;
 			for (const [key, card] of Object.entries(found.net ?? {})) {
@@ -84,5 +96,6 @@ export async function importGuest(s: Resource, v: Volume) {
 			return values;
 		},
 		verb: t("import"),
+		done: (_, { vmid = "" }) => go("guest", vmid),
 	});
 }

@@ -12,7 +12,7 @@ import { go } from "../router";
 import { isGuest, onlineNodes, useStore } from "../store";
 import { type Text, t } from "../texts";
 import { addJob } from "./backup-jobs";
-import { download } from "./storage-content";
+import { download } from "./downloads";
 
 const nat = { zone: "nat", vnet: "nat0", network: "10.99.0" };
 

@@ -5,58 +5,34 @@ import { explain, fill } from "../api";
 import { bytes, moment } from "../numbers";
 import { actionColumn, Buttons, MenuButton } from "../parts/actions";
 import { Options } from "../parts/choices";
-import { textOf, unescaped } from "../parts/codec";
 import { Filter } from "../parts/controls";
 import { Dialog, DialogForm, show } from "../parts/dialog";
 import { Diff } from "../parts/diff";
 import { Field } from "../parts/field";
-import { type Form, openForm, type Typed } from "../parts/form";
+import { openForm, type Typed } from "../parts/form";
 import { once, useLoad } from "../parts/load";
 import { type Column, Table } from "../parts/table";
 import { upload } from "../parts/upload";
 import { UploadButton } from "../parts/upload-button";
+import { formerOwner } from "../parts/volume-removal";
 import type { Volume } from "../parts/volumes";
 import { may } from "../rights";
 import { type Resource, snapshot } from "../store";
-import { type Text, t, word } from "../texts";
+import { t, word } from "../texts";
 import { showCatalogue } from "./catalogue";
 import { datastoreOffers } from "./datastore";
+import { contentOf, download, pullImage } from "./downloads";
 import { backupColumns, volumeOffers } from "./guest-backups";
 import { importGuest } from "./import-guest";
+import { TrashOnStorage } from "./trash";
 
 const base = "/nodes/{node}/storage/{storage}";
 
-/** The kind of content that a file is, by its name. An .img is a disk image, where the storage takes those. */
-function contentOf(name: string, s: Resource) {
-	const plain = name.replace(/\.(gz|zst|bz2|lzo|xz)$/, "");
-	const takesImports = s.content?.split(",").includes("import");
-	if (/\.(ova|qcow2|vmdk|raw)$/i.test(plain) || (takesImports && plain.endsWith(".img"))) return "import";
-	if (/\.(iso|img)$/i.test(plain)) return "iso";
-	return s.content?.split(",").includes("snippets") && /\.(ya?ml|json|ign|txt|cfg|conf|xml|sh|ps1)$|^[^.]+$/i.test(name) ? "snippets" : "vztmpl";
-}
-
-const storageForm = (s: Resource, name: Text, method: string, form: Omit<Form, "title" | "method">) =>
-	openForm({ title: `${s.storage}: ${t(name)}`, method, of: s, verb: t("download"), ...form });
-
-/** Downloads a file, whose name and kind follow from its URL unless they are given. */
-export const download = (s: Resource) =>
-	storageForm(s, "fromURL", `POST ${base}/download-url`, {
-		fields: ["url", "filename", "checksum-algorithm", "checksum"],
-		rules: { filename: { optional: 1 }, content: { optional: 1 } },
-		prepare: (values) => {
-			const filename =
-				textOf(values.filename) ||
-				unescaped(
-					textOf(values.url)
-						.replace(/[?#].*/, "")
-						.replace(/.*\//, ""),
-				);
-			return { content: contentOf(filename, s), ...values, filename };
-		},
-	});
-
 const prune = (s: Resource) =>
-	storageForm(s, "prune", `DELETE ${base}/prunebackups`, {
+	openForm({
+		title: `${s.storage}: ${t("prune")}`,
+		method: `DELETE ${base}/prunebackups`,
+		of: s,
 		fields: ["prune-backups", "vmid", "type"],
 		extra: (values) => <Pruned of={s} values={values} />,
 		verb: t("prune"),
@@ -77,11 +53,20 @@ export function StorageContent({ of: s }: { of: Resource }) {
 	const takes = s.content?.split(",") ?? [];
 	const shown = kind || (data?.length && data.every((v) => v.content === "backup") ? "backup" : "");
 	const guests = new Map(snapshot().resources?.map((r) => [r.vmid, r]));
-	const guestName = ({ vmid, former }: Volume) => (vmid ? `${vmid} ${former ? `(${t("ofFormerGuest")})` : (guests.get(vmid)?.name ?? "")}`.trim() : "");
+	const owner = ({ vmid, former }: Volume) => (vmid ? `${vmid} ${former ? `(${t("ofFormerGuest")})` : (guests.get(vmid)?.name ?? "")}`.trim() : "");
+	const guestName = (v: Volume) => (v.trash ? formerOwner(v) : owner(v));
 	const fetches = (...wanted: string[]) => may("Datastore.AllocateTemplate", s) && wanted.some((one) => takes.includes(one));
 	const uploads = fetches("iso", "vztmpl", "import") || (fetches("snippets") && may("Datastore.Allocate", s));
 	const columns: Column<Volume>[] = [
-		{ head: t("name"), cell: (v) => <b>{v.volid.replace(/^[^:]*:/, "")}</b>, sort: (v) => v.volid },
+		{
+			head: t("name"),
+			cell: (v) => (
+				<>
+					{!!v.trash && <span class="tag">{t("inTrash")}</span>} <b>{v.volid.replace(/^[^:]*:/, "")}</b>
+				</>
+			),
+			sort: (v) => v.volid,
+		},
 		shown === "backup"
 			? { head: t("guest"), cell: (v) => guestName(v), sort: (v) => v.vmid, room: 2 }
 			: {
@@ -127,18 +112,19 @@ export function StorageContent({ of: s }: { of: Resource }) {
 							fetches("iso", "vztmpl", "import") && { name: t("fromURL"), act: () => download(s) },
 							fetches("vztmpl") && { name: t("appliances"), act: () => showCatalogue(s, "vztmpl") },
 							fetches("import") && may("Sys.AccessNetwork") && { name: t("cloudImages"), act: () => showCatalogue(s, "import") },
-							fetches("vztmpl") && {
-								name: t("ociImage"),
-								act: () => storageForm(s, "ociImage", `POST ${base}/oci-registry-pull`, { fields: ["reference", "filename"] }),
-							},
+							fetches("vztmpl") && { name: t("ociImage"), act: () => pullImage(s) },
 						]}
 					/>
 					<Buttons of={[takes.includes("backup") && may("Datastore.Allocate", s) && { name: t("prune"), act: () => prune(s) }, ...datastoreOffers(s)]} />
 				</span>
 			</div>
+			<TrashOnStorage of={s} volumes={data ?? []} />
 			<Table
 				label={t("content")}
-				rows={data?.filter((v) => (!kind || v.content === kind || v.vtype === kind) && `${v.volid} ${v.notes ?? ""}`.includes(words))}
+				rows={data?.filter(
+					(v) => (!kind || v.content === kind || v.vtype === kind) && `${v.volid} ${v.notes ?? ""} ${guestName(v)}`.toLowerCase().includes(words.toLowerCase()),
+				)}
+				none={data?.length ? t("noMatch") : undefined}
 				failure={failure}
 				columns={columns}
 				id={(v) => v.volid}
