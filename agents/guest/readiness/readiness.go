@@ -35,6 +35,7 @@ type Checker struct {
 
 	found         sync.Map // by volume that took a command to find: when it was there
 	forwardPolicy forwardpolicy.Cache
+	unready       unreadyGuests
 }
 
 // Files is what the checks need from the tree.
@@ -77,10 +78,9 @@ type Findings struct {
 	warnings []string
 	errors   []string
 	again    bool // the cause may go away without a change in the tree
-}
 
-// lookAgain is how soon a guest is checked again whose start would fail.
-const lookAgain = 5 * time.Second
+	recheck time.Duration // how soon to look for that; 0 for minRecheck
+}
 
 // AddTo puts the findings into a report.
 func (f Findings) AddTo(r *reconcile.Report) {
@@ -88,8 +88,8 @@ func (f Findings) AddTo(r *reconcile.Report) {
 	for _, w := range f.warnings {
 		r.Lines = append(r.Lines, reconcile.Line{Key: "warning", Value: w})
 	}
-	if f.again && (r.Again == 0 || r.Again > lookAgain) {
-		r.Again = lookAgain
+	if recheck := max(f.recheck, minRecheck); f.again && (r.Again == 0 || r.Again > recheck) {
+		r.Again = recheck
 	}
 }
 
@@ -141,5 +141,8 @@ func (c *Checker) Check(ctx context.Context, files Files, running bool, inEffect
 	c.checkPorts(ctx, config, inEffect, &f)
 	c.checkAddresses(config, &f)
 	c.checkSnapshots(ctx, config, &f)
+	if f.again && !running {
+		f.recheck = c.unready.add(config.VMID)
+	}
 	return f
 }
