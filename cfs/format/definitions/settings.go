@@ -75,7 +75,7 @@ var Datacenter = schema.Keys{
 		"require-expiry":                boolean().Help("Refuse a new token without an expiry date, and the removal of one."),
 		"require-privilege-separation":  boolean().Help("Refuse to create a token with all privileges of its user, or to give them to one."),
 	}).Help("Rules for new API tokens and for changes of their settings. Existing tokens keep working."),
-	"trash-days": integer(0, 36500).Help("Days for which destroyed guests and removed volumes stay in the trash. With 0, the default, they are freed at once."),
+	"trash-days": integer(0, 36500).Help("Days for which destroyed guests and removed volumes stay in the trash. With 0 they are freed at once. Without it, only guests removed in the web interface or with --trash stay, for 7 days."),
 	"u2f": properties(schema.Keys{
 		"appid":  text().Help("Has no effect: security keys are used through WebAuthn."),
 		"origin": text().Help("Has no effect: security keys are used through WebAuthn."),
