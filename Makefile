@@ -125,7 +125,7 @@ bench:
 	$(GO) test $(ASROOT) -run '^$$' -bench SingleNode -timeout 10m ./cfs/pmxcfs
 	$(GO) test $(ASROOT) -run '^$$' -bench . -skip SingleNode -benchmem -benchtime 200ms -timeout 60m $(BENCH)
 
-## waits: time what operators wait for, beside peers; ROWS='memory pause backup bitmaps files container xz clones guests lists' RUNS=1 SIZE=100
+## waits: time what operators wait for, beside peers; ROWS='memory pause backup bitmaps files container xz clones guests lists idle' RUNS=1 SIZE=100
 ROWS :=
 RUNS := 1
 SIZE := 100
