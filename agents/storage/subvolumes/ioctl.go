@@ -70,6 +70,9 @@ func setReadOnlyAt(path string, readOnly bool) error {
 }
 
 // MayHaveNested is false if the kernel knows of no subvolume inside a subvolume. It reads no directories.
+//
+// The kernel does not list a subvolume while that is being renamed. A snapshot waits for the rename,
+// so whoever takes one has to ask before and after it.
 func MayHaveNested(path string) bool {
 	f, err := os.Open(path)
 	if err != nil {

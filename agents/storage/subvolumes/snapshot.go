@@ -63,7 +63,15 @@ func snapshotOne(from, to string) error {
 // snapshotTree takes writable snapshots of a subvolume and of those inside it. If there are any, it marks all.
 func snapshotTree(ctx context.Context, from, to string) error {
 	if !MayHaveNested(from) {
-		return snapshotOne(from, to)
+		if err := snapshotOne(from, to); err != nil {
+			return err
+		}
+		if !MayHaveNested(from) {
+			return nil
+		}
+		if err := Delete(ctx, to); err != nil {
+			return err
+		}
 	}
 	fd, err := unix.OpenTree(unix.AT_FDCWD, from, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC) // without the mounts inside it
 	if err != nil {
@@ -84,12 +92,15 @@ func snapshotTree(ctx context.Context, from, to string) error {
 }
 
 func snapshotMarked(ctx context.Context, from *os.File, to string) error {
+	hadNested := mayHaveNested(from)
 	if err := changeEntry(createSnapshot, to, from.Fd()); err != nil {
 		return err
 	}
-	err := withOpen(to, func(made *os.File) error { return markLike(made, from) })
-	if err != nil || !mayHaveNested(from) {
+	if err := withOpen(to, func(made *os.File) error { return markLike(made, from) }); err != nil {
 		return err
+	}
+	if !hadNested && !mayHaveNested(from) {
+		return nil
 	}
 	return walkDirs(ctx, to, func(path string, inode uint64) error {
 		if inode != placeholderInode {
