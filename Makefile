@@ -145,7 +145,7 @@ man:
 
 # What is installed, below DESTDIR: the list that "uninstall" removes is made from it.
 stage:
-	install -d $(DESTDIR)$(PREFIX)/bin $(DESTDIR)$(PREFIX)/share/man
+	install -d $(DESTDIR)$(PREFIX)/bin
 	install bin/pmxcfs bin/pveagent $(DESTDIR)$(PREFIX)/bin
 	install -d $(DESTDIR)$(PREFIX)/lib/etcpve
 	install bin/pvepam bin/pvegit bin/pverados bin/pvedemo $(DESTDIR)$(PREFIX)/lib/etcpve
@@ -166,9 +166,7 @@ stage:
 	install -m 644 contrib/completion/*.fish $(DESTDIR)$(PREFIX)/share/fish/vendor_completions.d
 	install -m 644 contrib/completion/_* $(DESTDIR)$(PREFIX)/share/zsh/site-functions
 	for part in ftdetect ftplugin syntax; do install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/vim/vimfiles/$$part contrib/vim/$$part/etcpve.vim; done
-	for page in man/*.[1-8]; do \
-		dir=$(DESTDIR)$(PREFIX)/share/man/man$${page##*.}; install -d $$dir; install -m 644 $$page $$dir; \
-	done
+	contrib/install-man $(DESTDIR)$(PREFIX)/share/man
 	install -d $(DESTDIR)$(PREFIX)/share/etcpve/guest $(DESTDIR)$(PREFIX)/share/etcpve/examples
 	install contrib/guest/* $(DESTDIR)$(PREFIX)/share/etcpve/guest
 	install contrib/lab $(DESTDIR)$(PREFIX)/share/etcpve
