@@ -20,7 +20,7 @@ const peersVariable = "LINKS_TEST_PEERS"
 
 // TestFilesMeanWhatIfupdownMakesOfThem applies generated files with Debian's ifupdown2 and ifupdown,
 // and with the engine, both as at a boot and on top of the previous file. The files avoid only the
-// differences that etcpve-interface-options(5) lists.
+// differences that etcpve-interfaces(5) lists.
 func TestFilesMeanWhatIfupdownMakesOfThem(t *testing.T) {
 	long.Test(t, "ifupdown")
 	if os.Getenv("LINKS_TEST_NAMESPACE") == "" {

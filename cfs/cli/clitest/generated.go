@@ -16,7 +16,7 @@ func Generated(t *testing.T, tool *cli.Tool) {
 	if _, err := os.Stat(generated.Path(t, "man/"+page)); err != nil {
 		page = tool.Name + ".8"
 	}
-	generated.ManPart(t, page, "commands", tool.Mdoc())
+	generated.ManPart(t, page, "commands", commandList(tool))
 	shells := cli.Completions(tool.Name)
 	generated.File(t, "contrib/completion/"+tool.Name, shells["bash"])
 	generated.File(t, "contrib/completion/_"+tool.Name, shells["zsh"])

@@ -9,6 +9,6 @@ import (
 
 func TestManualHasEveryKey(t *testing.T) {
 	for name, kind := range cephcluster.Definition.Types {
-		generated.ManPart(t, "ceph-cluster.cfg.5", name, generated.KeyList(kind.Properties))
+		generated.ManPart(t, "etcpve-ceph.7", name, generated.KeyList(kind.Properties))
 	}
 }

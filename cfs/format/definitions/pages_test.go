@@ -44,7 +44,7 @@ func TestManualHasTheSettings(t *testing.T) {
 }
 
 func TestPagesNameEveryKeyOfBackups(t *testing.T) {
-	texts := page(t, "vzdump.conf.5") + page(t, "jobs.cfg.5")
+	texts := page(t, "vzdump.1") + page(t, "jobs.cfg.5")
 	for key := range definitions.Jobs.Types["vzdump"].Options {
 		named := false
 		for line := range strings.Lines(texts) {
@@ -52,14 +52,17 @@ func TestPagesNameEveryKeyOfBackups(t *testing.T) {
 			named = named || strings.HasPrefix(macro, ".") && slices.Contains(strings.Fields(words), key)
 		}
 		if !named {
-			t.Errorf("neither vzdump.conf(5) nor jobs.cfg(5) has the key %s", key)
+			t.Errorf("neither vzdump(1) nor jobs.cfg(5) has the key %s", key)
 		}
 	}
 }
 
 // withOwnPage are the section files whose keys another page describes.
-var withOwnPage = []string{"storage.cfg", "jobs.cfg", "domains.cfg", "status.cfg", "notifications.cfg", "remote-replication.cfg",
+var withOwnPage = []string{"storage.cfg", "jobs.cfg", "domains.cfg", "status.cfg", "notifications.cfg",
 	"alerts.cfg", "mapping/pci.cfg", "mapping/usb.cfg", "mapping/directory.cfg"}
+
+// keyPages has the section files whose generated list of keys is on another page than etcpve-section(5).
+var keyPages = map[string]string{"replication.cfg": "pvesr.1", "remote-replication.cfg": "etcpve-remote-replication.7", "multipath.cfg": "etcpve-san.7"}
 
 func TestManualHasTheSectionFiles(t *testing.T) {
 	for _, f := range format.Files() {
@@ -67,27 +70,36 @@ func TestManualHasTheSectionFiles(t *testing.T) {
 		if d == nil || f.Pattern == "priv/notifications.cfg" || f.Pattern == "ceph/cluster.cfg" {
 			continue
 		}
-		text, all := ".Bl -tag -width Ds -compact\n", d.Base
+		all := d.Base
+		for _, kind := range d.Types {
+			all = all.With(kind.Properties)
+		}
+		isListedHere := keyPages[f.Pattern] == "" && !slices.Contains(withOwnPage, f.Pattern)
+		text := ".Bl -tag -width Ds -compact\n"
 		for _, name := range slices.Sorted(maps.Keys(d.Types)) {
-			text += ".It Ic " + name + "\n" + keysOfType(d.Types[name]) + "\n"
-			all = all.With(d.Types[name].Properties)
+			required, optional := keysOfType(d.Types[name])
+			if isListedHere && len(optional) > 1 && len(required)+len(optional) == len(all) {
+				optional = []string{"..."}
+			}
+			text += ".It Ic " + name + "\n" + joinKeys(required, optional) + "\n"
 		}
 		text += ".El\n"
-		if !slices.Contains(withOwnPage, f.Pattern) {
+		if other := keyPages[f.Pattern]; other != "" {
+			generated.ManPart(t, other, f.Pattern, generated.KeyList(all))
+		} else if isListedHere {
 			text += generated.KeyList(all)
 		}
 		generated.ManPart(t, "etcpve-section.5", f.Pattern, text)
 	}
 }
 
-// keysOfType lists the required keys of a section type, and then its optional ones in brackets.
-func keysOfType(kind *section.Type) string {
+// keysOfType returns the keys of a section type; fixed ones end with an exclamation mark.
+func keysOfType(kind *section.Type) (required, optional []string) {
 	options := map[string]section.Option{}
 	for key, rule := range kind.Properties {
 		options[key] = section.Option{Optional: rule.Optional}
 	}
 	maps.Copy(options, kind.Options)
-	var required, optional []string
 	for _, key := range slices.Sorted(maps.Keys(options)) {
 		option := options[key]
 		if option.Fixed {
@@ -99,6 +111,10 @@ func keysOfType(kind *section.Type) string {
 			required = append(required, key)
 		}
 	}
+	return required, optional
+}
+
+func joinKeys(required, optional []string) string {
 	if optional != nil {
 		required = append(required, "["+strings.Join(optional, " ")+"]")
 	}

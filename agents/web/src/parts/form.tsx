@@ -107,7 +107,7 @@ const manuals: Record<string, string> = {
 	gitops: "etcpve-gitops.7",
 	profiles: "profiles.cfg.5",
 	alerts: "alerts.cfg.5",
-	multipath: "multipath.cfg.5",
+	multipath: "etcpve-san.7",
 	jobs: "jobs.cfg.5",
 	maintenance: "etcpve-maintenance.7",
 	notifications: "notifications.cfg.5",
