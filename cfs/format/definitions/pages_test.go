@@ -27,9 +27,16 @@ func page(t *testing.T, name string) string {
 }
 
 func TestPagesNameEveryKey(t *testing.T) {
-	storage := page(t, "storage.cfg.5")
+	var listed []string
+	for line := range strings.Lines(page(t, "storage.cfg.5")) {
+		if keys, isItem := strings.CutPrefix(line, ".It Ic "); isItem {
+			for item := range strings.SplitSeq(keys, " , ") {
+				listed = append(listed, strings.Fields(item)[0])
+			}
+		}
+	}
 	for key := range definitions.Storage.Base {
-		if !strings.Contains(storage, "\n.It Ic "+key+" ") {
+		if !slices.Contains(listed, key) {
 			t.Errorf("storage.cfg(5) lacks the key %s", key)
 		}
 	}

@@ -112,7 +112,7 @@ const manuals: Record<string, string> = {
 	maintenance: "etcpve-maintenance.7",
 	notifications: "notifications.cfg.5",
 	metrics: "status.cfg.5",
-	mapping: "etcpve-mapping.5",
+	mapping: "etcpve-passthrough.7",
 	options: "datacenter.cfg.5",
 	replication: "pvesr.1",
 	nodes: "pvenode.1",
