@@ -1,4 +1,4 @@
-# Alert rules for Prometheus; see etcpve-prometheus(7).
+# Alert rules for Prometheus; see etcpve-statistics(7).
 #
 # Each cluster is one scrape job, whose name begins with "etcpve". Every node answers for the
 # whole cluster, so the rules drop the label "instance", and a fault is one alert.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -272,15 +273,21 @@ func TestPageNamesEveryOptionAndMacro(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	var listed []string
+	for line := range strings.Lines(string(page)) {
+		if names, isItem := strings.CutPrefix(line, ".It Ic "); isItem {
+			listed = append(listed, strings.Split(strings.TrimSpace(names), " , ")...)
+		}
+	}
 	for scope, all := range options {
 		for name := range all {
-			if !strings.Contains(string(page), "\n.It Ic "+name+"\n") {
+			if !slices.Contains(listed, name) {
 				t.Errorf("firewall(5) lacks the option %s of scope %d", name, scope)
 			}
 		}
 	}
 	for _, m := range Macros() {
-		if !strings.Contains(string(page), "\n.It Ic "+m.Name+"\n") {
+		if !slices.Contains(listed, m.Name) {
 			t.Errorf("firewall(5) lacks the macro %s", m.Name)
 		}
 	}

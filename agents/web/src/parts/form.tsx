@@ -111,7 +111,7 @@ const manuals: Record<string, string> = {
 	jobs: "jobs.cfg.5",
 	maintenance: "etcpve-maintenance.7",
 	notifications: "notifications.cfg.5",
-	metrics: "status.cfg.5",
+	metrics: "etcpve-statistics.7",
 	mapping: "etcpve-passthrough.7",
 	options: "datacenter.cfg.5",
 	replication: "pvesr.1",
