@@ -153,12 +153,12 @@ func (a *Agent) kill(ctx context.Context, vmid uint32, _ Action) error {
 	return fmt.Errorf("kill: %w", err)
 }
 
-// writeOff says that a container is off, and notes for its status if its program has failed.
+// writeOff writes "stopped" for a container that has ended by itself, and notes that write and the program's failure.
 func (a *Agent) writeOff(_ context.Context, vmid uint32, action Action) error {
 	if err := power.WriteOff(a.Tree, a.Node, vmid, action.Desired.Mark); err != nil {
 		return err
 	}
-	if action.Failure == "" || !power.IsOff(a.Tree, vmid) {
+	if !power.IsOff(a.Tree, vmid) {
 		return nil
 	}
 	return a.records().SaveExit(vmid, record.Exit{Failure: action.Failure, Power: power.LastWrite(a.Tree, vmid)})

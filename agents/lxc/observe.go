@@ -45,7 +45,7 @@ func (a *Agent) Observe(ctx context.Context, key string, d Desired) (State, erro
 // exitWarning says why a container is off that nobody has started or stopped since its program failed.
 func (a *Agent) exitWarning(vmid uint32) []string {
 	exit, found := a.records().LastExit(vmid)
-	if !found || power.WrittenSince(a.Tree, vmid, exit.Power) {
+	if !found || exit.Failure == "" || power.WrittenSince(a.Tree, vmid, exit.Power) {
 		return nil
 	}
 	return []string{fmt.Sprintf("the container has stopped, because %s; 'pct log %d' shows its output", exit.Failure, vmid)}

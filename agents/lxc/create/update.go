@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/guest/power"
 	"etcpve/agents/guest/readiness"
 	"etcpve/agents/kit/notification"
+	"etcpve/agents/lxc/node"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
@@ -245,12 +246,12 @@ func (w work) start(ctx context.Context) error {
 
 // tryNewRoot starts the container and waits until it is ready. It notes why it is not.
 func (w work) tryNewRoot(ctx context.Context) error {
-	failure := errProgramExited // while nobody was watching, if it has been started and is off
+	failure := node.ErrExited // while nobody was watching, if it has been started and is off
 	if !w.Bool(startedKey) || !w.IsStopRequested() {
 		if err := w.Keep(startedKey, "1"); err != nil {
 			return err
 		}
-		failure = errStoppedMeanwhile
+		failure = node.ErrStopRequested
 		_ = w.RunAgain(ctx, func() error { // the result is in failure
 			if failure = w.start(context.WithoutCancel(ctx)); failure == nil {
 				failure = w.awaitReady(ctx)
@@ -261,7 +262,7 @@ func (w work) tryNewRoot(ctx context.Context) error {
 	switch {
 	case failure == nil:
 		w.Log.Printf("%s is ready", w.Name())
-	case ctx.Err() != nil, errors.Is(failure, errStoppedMeanwhile), errors.Is(failure, power.ErrWithdrawn):
+	case ctx.Err() != nil, errors.Is(failure, node.ErrStopRequested), errors.Is(failure, power.ErrWithdrawn):
 		w.Log.Warnf("%s keeps the new image, although it was not seen to be ready; 'pct update %d --revert' goes back", w.Name(), w.VMID)
 	default:
 		return w.Keep(failureKey, oneLine(failure))
@@ -278,7 +279,7 @@ func (w work) returnToOldRoot(ctx context.Context) error {
 		err = w.restartOnOldRoot(ctx)
 	}
 	if err == nil { // the new version may have converted the data
-		if err = w.awaitReady(ctx); errors.Is(err, errStoppedMeanwhile) {
+		if err = w.awaitReady(ctx); errors.Is(err, node.ErrStopRequested) {
 			err = nil
 		}
 	}

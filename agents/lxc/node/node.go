@@ -149,7 +149,7 @@ func (n Node) AwaitPostStop(ctx context.Context, vmid uint32) error {
 func (n Node) AwaitEndHandled(ctx context.Context, vmid uint32) error {
 	return n.AwaitAgent(ctx, vmid, time.Now(), guestkit.StopHookTimeout+endWait, statusPoll, func(context.Context) bool {
 		r, isKnown, err := n.records().Load(vmid) // that of a program which has exited at once names no process
-		return err == nil && (!isKnown || r.Crash != "" || host.Proc.Alive(r.Init))
+		return err == nil && (!isKnown || r.Crash != "" || !r.Again.IsZero() || host.Proc.Alive(r.Init))
 	})
 }
 
