@@ -180,7 +180,7 @@ func (d domain) list(ctx context.Context, c *method.Call) (any, error) {
 	return method.Staged{Data: all, Changes: changes}, err
 }
 
-// changes is the difference between what is and what waits. The head of a hunk names the interface in which it begins.
+// changes returns the diff from the applied network file to the pending one. The header of a hunk names the interface in which it begins.
 func (d domain) changes(ctx context.Context) (string, error) {
 	if _, isStaged, err := d.text(); err != nil || !isStaged {
 		return "", err
