@@ -116,25 +116,34 @@ func (r logReader) isOfOtherGuests(name string, before, after []byte) bool {
 	return r.vmid != 0 && actions.IsSharedByGuests(name) && !actions.ConcernsGuest(name, string(before), string(after), r.vmid)
 }
 
-// describeFiles returns the wanted files that the caller may read, and whether none was left out.
-func (r logReader) describeFiles(files []actions.File, withDiff bool) (records []method.Record, all bool, err error) {
-	records, all = []method.Record{}, true
+// mayReadAll reports whether the caller may read all of some files, wanted or not.
+func (r logReader) mayReadAll(files []actions.File) bool {
+	if r.call.Root() || r.call.Shell() {
+		return true
+	}
+	return !slices.ContainsFunc(files, func(f actions.File) bool {
+		_, _, isVisible, _ := r.visible(f) // what cannot be read is hidden
+		return !isVisible
+	})
+}
+
+// describeFiles returns the wanted files that the caller may read.
+func (r logReader) describeFiles(files []actions.File, withDiff bool) ([]method.Record, error) {
+	records := []method.Record{}
 	for _, f := range files {
 		if !r.mayKnow(f.Path) && !r.mayKnow(f.OldPath()) {
-			all = all && (r.call.Root() || r.call.Shell())
 			continue
 		}
 		before, after, ok, err := r.visible(f)
 		if err != nil {
-			return nil, false, err
+			return nil, err
 		}
-		all = all && ok
 		hasChanged := f.Kind() != journal.Modified || string(before) != string(after)
 		if ok && hasChanged && !r.isOfOtherGuests(f.Path, before, after) {
 			records = append(records, describeFile(f.From, f.Path, before, after, withDiff))
 		}
 	}
-	return records, all, nil
+	return records, nil
 }
 
 // describeFile describes the change of one file; nil stands for no file. Secrets never have a
@@ -166,7 +175,7 @@ func describeFile(from, name string, before, after []byte, withDiff bool) method
 
 // describeAction returns nil for an action of which the caller sees nothing.
 func (r logReader) describeAction(a *actions.Action, withDiff bool) (method.Record, error) {
-	files, all, err := r.describeFiles(a.Files, withDiff)
+	files, err := r.describeFiles(a.Files, withDiff)
 	if len(files) == 0 {
 		return nil, err
 	}
@@ -176,7 +185,8 @@ func (r logReader) describeAction(a *actions.Action, withDiff bool) (method.Reco
 	if withDiff && !r.mayUndo(a) {
 		record["may-undo"] = 0
 	}
-	if record.Put("task", a.Task); all { // a message may be about any of the files
+	record.Put("task", a.Task)
+	if a.Message != "" && r.mayReadAll(a.Files) { // a message may be about any of the files
 		record.Put("message", a.Message)
 	}
 	return record, nil
@@ -308,6 +318,6 @@ func (d domain) diff(ctx context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	records, _, err := r.describeFiles(files, true)
+	records, err := r.describeFiles(files, true)
 	return method.Record{"from": int64(from), "to": int64(to), "files": slices.Clip(records)}, err
 }
