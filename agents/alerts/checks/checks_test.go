@@ -213,6 +213,22 @@ func TestChecks(t *testing.T) {
 	}
 }
 
+func TestAFailedJobIsNamedByItsComment(t *testing.T) {
+	o := Options{Node: "n1", Tree: pvefs.At(plant(t, map[string]string{
+		"jobs.cfg":                  "vzdump: backup-3f9a\n\tcomment N%C3%A4chtlich\n\nverify: read\n\tschedule daily\n",
+		".status/nodes/n1/jobs.cfg": "state: failed\nresult backup-3f9a on n1: failed: no space\ncannot run read on n1: no storage\n",
+	}))}
+	all, err := o.scheduledJobs(t.Context(), nil)
+	var got []string
+	for _, f := range all {
+		got = append(got, f.Text)
+	}
+	want := []string{"The last run of job backup-3f9a (Nächtlich) on n1 failed: no space", "Job read on n1 cannot run: no storage"}
+	if err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %q and the error %v, want %q", got, err, want)
+	}
+}
+
 func TestABackupIsLateOnlyIfNoNewerOneCanExist(t *testing.T) {
 	daily, err := calendar.Parse("02:00 UTC")
 	if err != nil {

@@ -419,7 +419,7 @@ func (a *Agent) Report(_ string, w Wanted, s Seen, failure error) reconcile.Repo
 	nodeLines := a.localLines(w, s, failure)
 	blocked := a.blockedNodes(nodeLines)
 	for _, f := range Failures(nodeLines) {
-		r.Errors = append(r.Errors, f.Text)
+		r.Errors = append(r.Errors, f.Describe(f.JobID))
 	}
 	byType := map[string][]Job{}
 	for _, j := range w.Jobs {

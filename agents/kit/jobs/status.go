@@ -88,20 +88,32 @@ func (a *Agent) blockedNodes(local []reconcile.Line) map[string][]string {
 }
 
 // A Failure says that a job cannot run on a node, or that its last run there has failed.
-type Failure struct{ JobID, Text string }
+type Failure struct {
+	JobID, Node string
+	IsBlocked   bool   // it cannot run
+	Text        string // the reason for that, or the result of the run
+}
+
+// Describe returns the failure as a sentence that calls its job by a name.
+func (f Failure) Describe(name string) string {
+	if f.IsBlocked {
+		return "job " + name + " on " + f.Node + " cannot run: " + f.Text
+	}
+	return "the last run of job " + name + " on " + f.Node + " " + f.Text
+}
 
 // Failures returns the failures among a node's status lines.
 func Failures(lines []reconcile.Line) (all []Failure) {
-	add := func(jobOnNode, text string) {
-		id, _, _ := strings.Cut(jobOnNode, " on ")
-		all = append(all, Failure{id, text})
+	add := func(jobOnNode string, f Failure) {
+		f.JobID, f.Node, _ = strings.Cut(jobOnNode, " on ")
+		all = append(all, f)
 	}
 	for _, l := range lines {
 		if jobOnNode, ok := strings.CutPrefix(l.Key, cannotRun); ok {
-			add(jobOnNode, "job "+jobOnNode+" cannot run: "+l.Value)
+			add(jobOnNode, Failure{IsBlocked: true, Text: l.Value})
 		}
 		if jobOnNode, ok := strings.CutPrefix(strings.TrimPrefix(l.Key, "earlier "), "result "); ok && strings.HasPrefix(l.Value, failed) {
-			add(jobOnNode, "the last run of job "+jobOnNode+" "+l.Value)
+			add(jobOnNode, Failure{Text: l.Value})
 		}
 	}
 	return all
