@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"etcpve/agents/guest/job"
 	"etcpve/agents/kit/guests/replica"
 	"etcpve/agents/replication/drives"
 	"etcpve/agents/replication/protocol"
@@ -174,10 +173,7 @@ func (s *session) claim(ctx context.Context, key, volume string) error {
 func (s *session) storageFor(ctx context.Context, o protocol.Offer) (*storage.Config, storage.Plugin, error) {
 	config, plugin, err := s.guest.Catalog.Activate(ctx, o.Storage)
 	if err == nil {
-		err = config.Keeps(job.DiskContent(s.guest.Kind))
-	}
-	if err == nil && config.Shared() && s.source != replica.Remote {
-		err = fmt.Errorf("storage '%s' is shared, and so cannot hold a node's own copy", o.Storage)
+		err = checkHoldsCopy(config, s.guest.Kind, s.source == replica.Remote)
 	}
 	return config, plugin, err
 }

@@ -170,7 +170,7 @@ func (s *source) open(ctx context.Context) (names []string, err error) {
 	}
 	selection, err := s.choose(c)
 	if err == nil && len(selection.Drives) == 0 {
-		err = errors.New("the guest has no volume on a local storage to replicate")
+		err = errNoLocalVolume
 		if drives.AwaitsAllocation(c) {
 			err = schedule.Postponed(errors.New("the guest's volumes are not allocated yet"))
 		}
@@ -212,17 +212,7 @@ func (s *source) noteReturnedVolumes(ctx context.Context) error {
 
 // choose returns what is replicated of the guest.
 func (s *source) choose(c *guest.Config) (drives.Selection, error) {
-	storages, err := view.Of(s.node.Tree).Storages()
-	if err == nil {
-		err = drives.CheckStorages(c, storages)
-	}
-	if err != nil {
-		return drives.Selection{}, err
-	}
-	if s.remote != nil {
-		storages = drives.WithoutSharing(storages)
-	}
-	return drives.Select(c, storages, func(volume string) error { return volumes.CheckReplicable(s.guest.Catalog, s.job.Job, volume) })
+	return selectDrives(view.Of(s.node.Tree), s.guest.Catalog, c, s.job.Job, s.remote != nil)
 }
 
 // observeGuest returns the volumes that the guest has open.

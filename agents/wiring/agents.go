@@ -20,6 +20,7 @@ import (
 	cephmethods "etcpve/agents/ceph/methods"
 	clustermethods "etcpve/agents/cluster/methods"
 	"etcpve/agents/files"
+	firewallrules "etcpve/agents/firewall"
 	firewallmethods "etcpve/agents/firewall/methods"
 	firewall "etcpve/agents/firewall/node"
 	"etcpve/agents/guest/kinds"
@@ -277,6 +278,10 @@ func (p env) methods(who *access.Authenticator, log *slog.Logger) []method.Metho
 		hamethods.Table(p.Tree, p.Node),
 		p.creationMethods(),
 		firewallmethods.Table(firewallmethods.Options{Tree: p.Tree, Node: p.Node, Log: firewall.LogFile(p.firewallRun())}),
+		firewallmethods.Simulation(func() (firewallrules.Input, *firewallrules.Ruleset, error) {
+			c, err := p.newFirewall(log).Compile()
+			return c.Input, c.Rules, err
+		}),
 		storagemethods.Table(p.catalog(), p.backupFiles()),
 		sanmethods.Table(p.san()),
 		qemumethods.Imports(p.catalog()),

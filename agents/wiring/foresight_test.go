@@ -34,6 +34,52 @@ func TestDependantsAreWhatARemovalTakesAlongOrBreaks(t *testing.T) {
 	d.wantAnswer(`"effect":"shrinks","file":"ha/rules.cfg"`, resttest.Root, list, "kind", "ha-resource", "id", "100")
 }
 
+func TestAReplicationJobIsCheckedBeforeItExists(t *testing.T) {
+	d := newDesk(t)
+	d.write("storage.cfg", "dir: local\n\tpath /local\n\tcontent backup\n\ndir: own\n\tpath /own\n\tcontent images\n\tnodes n1\n\n"+
+		"dir: spare\n\tpath /spare\n\tcontent images\n\ndir: nas\n\tpath /nas\n\tcontent images,rootdir\n\tshared 1\n")
+	d.write(example, "scsi0: own:100/vm-100-disk-0.raw\n")
+	d.people.Put("nodes/n2/lxc/101.conf", "rootfs: nas:101/vm-101-disk-0.raw\n")
+	root := d.administrator()
+	const check = "GET /etcpve/replication-check"
+	d.wantAnswer(`{"modes":["async"],"obstacle":"the guest has no volume on a local storage`, root, check, "id", "101-0")
+	d.wantAnswer(`{"modes":["async","sync"],"storages":[]}`, root, check, "id", "100-0")
+	d.wantAnswer(`"obstacle":"storage 'own' is not available on node 'n2'`, root, check, "id", "100-0", "target", "n2")
+	d.wantAnswer(`"obstacle":"storage 'nas' is shared`, root, check, "id", "100-0", "target", "n2", "target-storage", "nas")
+	d.wantAnswer(`"obstacle":"storage 'local' does not support`, root, check, "id", "100-0", "target", "n2", "target-storage", "local")
+	d.wantAnswer(`{"modes":["async","sync"],"storages":["spare"]}`, root, check, "id", "100-0", "target", "n2", "target-storage", "spare")
+	d.succeed(root, "POST /cluster/replication", "id", "100-0", "type", "local", "target", "n2", "target-storage", "spare", "mode", "sync")
+	d.wantAnswer(`{"modes":["async"],"obstacle":"replication job for guest '100' to target 'local/n2' already exists"`, root, check, "id", "100-1", "target", "n2")
+	d.wantAnswer("Permission check failed", resttest.Ann, check, "id", "101-0")
+}
+
+func TestOnlyAuditorsOfTheClusterSimulatePackets(t *testing.T) {
+	d := newDesk(t)
+	d.write(example, "net0: virtio=BC:24:11:00:00:01,bridge=vmbr0,firewall=1\n")
+	const send = "GET /etcpve/nodes/n1/firewall-trace"
+	d.wantAnswer(`"action":"ACCEPT"`, resttest.Root, send, "to", "vm100", "dport", "22")
+	d.people.Put("firewall/cluster.fw", "[OPTIONS]\nenable: 1\n")
+	d.write("firewall/100.fw", "[OPTIONS]\nenable: 1\n\n[RULES]\nIN HTTPS(ACCEPT)\n")
+	d.wantAnswer(`"action":"ACCEPT"`, resttest.Root, send, "to", "vm100", "dport", "443")
+	d.wantAnswer(`"action":"DROP"`, resttest.Root, send, "to", "vm100", "dport", "22")
+	d.wantAnswer("Permission check failed", resttest.Ann, send, "to", "vm100", "dport", "22")
+}
+
+func TestAFilterOfTheHistoryHidesNoMessage(t *testing.T) {
+	d := newDesk(t)
+	root := d.administrator()
+	d.write(example, "memory: 256\n")
+	change := func(message, others string) {
+		d.succeed(root, "POST /etcpve/apply", "message", message, "files", fmt.Sprintf(`{%q:"name: %s\n",%s}`, example, message, others))
+	}
+	change("open", `"firewall/100.fw":"[OPTIONS]\nenable: 0\n"`)
+	d.wantAnswer(`"message":"open"`, resttest.Ann, "GET /etcpve/changes", "path", "nodes")
+	change("closed", `"datacenter.cfg":"keyboard: de\n"`)
+	if body := d.succeed(resttest.Ann, "GET /etcpve/changes", "path", "nodes"); strings.Contains(body, "closed") {
+		t.Errorf("she reads the message of a change whose files she may not all read: %s", body)
+	}
+}
+
 // lastChange returns the newest entry of the history that somebody sees.
 func (d *desk) lastChange(who string) (undo string, mayUndo bool) {
 	d.Helper()

@@ -15,6 +15,7 @@ func TestMethodsAreThoseOfProxmoxVE(t *testing.T) {
 		"POST /nodes/{node}/ceph/stop: force": asks, "POST /nodes/{node}/ceph/restart: force": asks,
 		"POST /nodes/{node}/ceph/osd: db_size": documented, "POST /nodes/{node}/ceph/osd: wal_size": documented,
 		"POST /etcpve/nodes/{node}/ceph/osd/{osdid}/replace": manual, "PUT /etcpve/ceph/nodes/{name}/maintenance": manual, "DELETE /etcpve/ceph/nodes/{name}": manual,
+		"POST /etcpve/ceph/rotate-keys":          manual,
 		"POST /etcpve/nodes/{node}/ceph/install": "it runs in a console there, which ends apt when it is closed",
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/cephcluster"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/tasks"
 )
 
 func (d domain) serviceRows() []method.Method {
@@ -35,6 +36,8 @@ func (d domain) serviceRows() []method.Method {
 			"set-noout":    schema.Bool().Else(1).Help("Set noout for the OSDs during the restart."),
 			"resume":       schema.Bool().Else(0).Help("Continue an interrupted restart."),
 		})},
+		{At: "POST /etcpve/ceph/rotate-keys", Text: "Replace Ceph's keys of the type aes, restarting one daemon at a time.", For: method.Root, Do: d.rotateKeys,
+			Keys: tasks.Parameters(rotationTask).Without("prepare-node", "set-noout", "timeout")},
 		{At: "GET" + onNode + "/cmd-safety", Text: "Ask Ceph whether it is safe to stop or destroy a daemon.", OnNode: true, Needs: mayAudit, Do: d.checkSafety, Keys: schema.Keys{
 			"service": schema.Choice("osd", "mon", "mds").Must().Help("The type of the daemon."),
 			"id":      schema.Text().Must().Help("The name of the daemon, or the number of the OSD."),
@@ -66,6 +69,15 @@ func (d domain) restartRolling(ctx context.Context, c *method.Call) (any, error)
 		params["only-node"] = c.Values["node"]
 	}
 	return d.startTask(ctx, c, "cephrestartbulk", c.Values["service-type"], params)
+}
+
+const rotationTask = "cephrotatekeys"
+
+func (d domain) rotateKeys(ctx context.Context, c *method.Call) (any, error) {
+	if err := d.requireMonitors(); err != nil {
+		return nil, err
+	}
+	return d.startTask(ctx, c, rotationTask, "", pick(c, "clients", "force"))
 }
 
 func (d domain) checkSafety(ctx context.Context, c *method.Call) (any, error) {

@@ -16,6 +16,7 @@ type Zone struct {
 	Name   string
 	Bridge string // "" for the node itself
 	Port   string // of the bridge
+	VMID   uint32 // 0 unless it is a guest
 
 	guest *firewall.Guest
 	nic   firewall.NIC
@@ -72,9 +73,9 @@ func (m Map) Zone(name string) (Zone, error) {
 // of its bridge like any other.
 func (m Map) ofGuest(name string, g *firewall.Guest, n firewall.NIC) Zone {
 	if g.IsUserMode(n) {
-		return Zone{Name: name, Port: n.Key(), isUserMode: true, isRestricted: m.IsRestricted(*g, n)}
+		return Zone{Name: name, VMID: g.VMID, Port: n.Key(), isUserMode: true, isRestricted: m.IsRestricted(*g, n)}
 	}
-	z := Zone{Name: name, Bridge: n.Bridge, Port: g.Port(n), nic: n}
+	z := Zone{Name: name, VMID: g.VMID, Bridge: n.Bridge, Port: g.Port(n), nic: n}
 	if n.Firewall {
 		z.guest = g
 	}

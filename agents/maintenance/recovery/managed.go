@@ -50,6 +50,12 @@ func outlookOf(sid string, request ha.Request, status ha.ManagerStatus) outlook 
 	return o
 }
 
+// allows reports whether a resource can be recovered from a source by hand. A copy also serves one for which HA finds
+// none that is new enough.
+func (o outlook) allows(source string) bool {
+	return source == FromCopy || o.IsFrozen && source != FromBackup
+}
+
 // readOutlook is for a guest that HA manages.
 func (o Options) readOutlook(g layout.Guest) (outlook, error) {
 	files, sid := hafiles.Tree{Root: o.Tree}, resources.ID(g.Kind, g.VMID)
@@ -73,7 +79,7 @@ func (o Options) checkFrozen(r request) (outlook, error) {
 		return found, err
 	case found.Obstacle == "":
 		return found, fmt.Errorf("HA manages %s, and recovers it once node '%s' is fenced", r.name(), r.guest.Node)
-	case !found.IsFrozen || r.Values["source"] == FromBackup:
+	case !found.allows(r.Values["source"]):
 		return found, fmt.Errorf("HA manages %s, but does not recover it: %s", r.name(), found.Obstacle)
 	}
 	return found, nil

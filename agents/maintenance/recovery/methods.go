@@ -110,6 +110,9 @@ func rowsOf(g stranded, nodes map[string]placement.Node, mayEject bool) (rows []
 	for _, s := range g.Sources {
 		row := newRow(s.Obstacle)
 		row["source"], row["nodes"], row["notes"] = s.Kind, s.Nodes, notesByNode(g, s, nodes, mayEject)
+		if g.IsManaged && !g.HA.allows(s.Kind) {
+			row["ha_refuses"] = 1
+		}
 		row.Put("target", s.Target)
 		row.Put("archive", s.Archive)
 		row.Put("lacks", strings.Join(s.Lacks, ", "))
@@ -162,7 +165,6 @@ func (o Options) recoverGuest(ctx context.Context, c *method.Call, kind layout.K
 	if c.Has("archive") != (c.Values["source"] == FromBackup) {
 		return nil, method.BadParameter(map[string]string{"archive": "the source 'backup' needs this parameter, and no other source takes it"})
 	}
-	// The task of a copy also serves a guest for which HA finds no copy that is new enough.
 	if c.Values["source"] != FromCopy && services.Managed(resources.ID(kind, vmid)) {
 		if r.ha, err = o.checkFrozen(r); err != nil {
 			return nil, err

@@ -6,11 +6,15 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
+
+	"github.com/aymanbagabas/go-udiff"
 
 	"etcpve/agents/guest/prerequisite"
 	"etcpve/agents/kit/method"
 	"etcpve/cfs/format/interfaces"
 	"etcpve/cfs/format/sdn"
+	"etcpve/cfs/format/secret"
 	"etcpve/cfs/format/view"
 )
 
@@ -20,9 +24,10 @@ func (d domain) consequences(_ context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	before, e1 := d.parse(text)
-	after, e2 := d.read()
-	if err := cmp.Or(e1, e2); err != nil {
+	next, e1 := d.nextText(c.Bool("retry"))
+	before, e2 := d.parse(text)
+	after, e3 := d.parse(next)
+	if err := cmp.Or(e1, e2, e3); err != nil {
 		return nil, err
 	}
 	removed, warnings := []string{c.Values["remove"]}, []string{}
@@ -36,7 +41,27 @@ func (d domain) consequences(_ context.Context, c *method.Call) (any, error) {
 		return nil, err
 	}
 	guests, err := d.guestsOn(c, slices.Concat(removed, vnets))
-	return method.Record{"zones": zones, "guests": guests, "warnings": warnings}, err
+	if err != nil {
+		return nil, err
+	}
+	answer := method.Record{"zones": zones, "guests": guests, "warnings": warnings}
+	if !c.Bool("retry") {
+		return answer, nil
+	}
+	// With the whole file as its context, each changed line stands below the name of its interface.
+	diff, err := udiff.ToUnified(d.current(), d.Host.Path(), text, udiff.Lines(text, next), strings.Count(text, "\n"))
+	answer["changes"] = interfaces.HideSecrets(diff, secret.Mask)
+	return answer, err
+}
+
+// nextText returns what an apply would put into effect, or a retry.
+func (d domain) nextText(isRetry bool) (string, error) {
+	if isRetry {
+		content, err := d.treeText()
+		return string(content), err
+	}
+	text, _, err := d.text()
+	return text, err
 }
 
 // zonesOn returns the node's applied zones that are built on one of some bridges, and their VNets.
@@ -98,11 +123,12 @@ func likelyMistakes(f *interfaces.File) (warnings []string) {
 			if set[key] == "" {
 				continue
 			}
-			address := set[key] + " " + set["vrf"]
-			if holders[address] != "" {
-				warnings = append(warnings, fmt.Sprintf("%s and %s both have the address %s", holders[address], name, set[key]))
+			address, _, _ := strings.Cut(set[key], "/")
+			inVRF := address + " " + set["vrf"]
+			if holders[inVRF] != "" {
+				warnings = append(warnings, fmt.Sprintf("%s and %s both have the address %s", holders[inVRF], name, address))
 			}
-			holders[address] = name
+			holders[inVRF] = name
 		}
 	}
 	return warnings

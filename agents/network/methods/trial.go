@@ -27,7 +27,10 @@ func (d domain) ownMethods() []method.Method {
 			Text: "Show whether the node's network configuration is in effect, and the seconds until an unconfirmed change is rolled back."},
 		{At: "GET" + at + "/consequences", OnNode: true, Needs: method.On("/nodes/{node}", "Sys.Audit"), Do: d.consequences,
 			Text: "List the SDN zones and guests that the pending changes of the node's network cut off, and the likely mistakes in them.",
-			Keys: schema.Keys{"remove": schema.Named("pve-iface").Help("List what the removal of this interface cuts off instead.")}},
+			Keys: schema.Keys{
+				"remove": schema.Named("pve-iface").Help("List what the removal of this interface cuts off instead."),
+				"retry":  schema.Bool().Else(0).Help("Judge the change that was rolled back instead, and add its diff."),
+			}},
 		{At: "POST" + at + "/confirm", Tool: "pvenode network confirm", OnNode: true, Needs: modify, Do: method.Silent(d.confirm),
 			Text: "Keep the network change that is being tested."},
 		{At: "POST" + at + "/rollback", Tool: "pvenode network rollback", OnNode: true, Needs: modify, Do: method.Silent(d.rollBack),

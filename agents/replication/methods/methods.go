@@ -64,6 +64,11 @@ func Table(n remote.Node) []method.Method {
 			"start": schema.Integer().Min(0).Help("Skip this many lines."), "limit": schema.Integer().Min(0).Help("Return at most this many lines."),
 		}},
 		{At: "POST" + onNode + "/{id}/schedule_now", Tool: "pvesr schedule-now <id>", Text: "Run a replication job as soon as possible.", Authorize: change, Do: d.scheduleNow},
+		{At: "GET /etcpve/replication-check", Text: "Show why a new replication job would fail, and its possible modes and storages.", Authorize: change, Do: d.preview, Keys: schema.Keys{
+			"id":             id,
+			"target":         method.Node().Help("The node that would get the copy."),
+			"target-storage": schema.Named("pve-storage-id").Help("The storage that would get the copy."),
+		}},
 		{At: "GET /etcpve/replicas", Tool: "pvesr copies", Text: "List the copies of replicated guests on all nodes, with their age. This also works while a node is down.",
 			Columns: "guest node state time age", Do: d.copies, Keys: guest},
 		{At: "GET /etcpve/replicas/{vmid}", Tool: "pvesr states <vmid>", Text: "List the states that the copies of a guest keep, the newest first.", Columns: "node state time age damaged",
@@ -108,31 +113,43 @@ func mayUseStorage(c *method.Call) error {
 	return nil
 }
 
-// add refuses a job without a guest or a target, and notes its source.
+// locate returns the guest of a job.
+func (d domain) locate(c *method.Call) (layout.Guest, error) {
+	g, found, err := view.Of(d.Tree).Locate(vmidOf(c))
+	if err == nil && !found {
+		err = fmt.Errorf("guest '%s' does not exist", guestOf(c.Values["id"]))
+	}
+	return g, err
+}
+
+// add notes the source of a job.
 func (d domain) add(ctx context.Context, c *method.Call) error {
-	v, target := view.Of(d.Tree), c.Values["target"]
-	g, found, e1 := v.Locate(vmidOf(c))
-	nodes, e2 := v.List("nodes")
-	jobs, e3 := replica.ReadJobs(v)
-	members, e4 := v.Members()
-	if err := cmp.Or(mayUseStorage(c), errors.Join(e1, e2, e3, e4)); err != nil {
+	g, err := d.locate(c)
+	if err := cmp.Or(mayUseStorage(c), err, d.checkTarget(c), d.checkMode(c)); err != nil {
 		return err
-	}
-	if _, member := members.Nodes[target]; !found {
-		return fmt.Errorf("guest '%s' does not exist", guestOf(c.Values["id"]))
-	} else if !member && !slices.Contains(nodes, target) {
-		return fmt.Errorf("target '%s' does not exist", target)
-	}
-	if err := d.checkMode(c); err != nil {
-		return err
-	}
-	for _, j := range jobs.All {
-		if j.VMID == g.VMID && j.Target == target && j.ID != c.Values["id"] {
-			return fmt.Errorf("replication job for guest '%d' to target 'local/%s' already exists", g.VMID, target)
-		}
 	}
 	c.Values["source"] = g.Node
 	return d.jobs.Add(ctx, c)
+}
+
+// checkTarget refuses a target that does not exist, or to which the guest has another job.
+func (d domain) checkTarget(c *method.Call) error {
+	v, target := view.Of(d.Tree), c.Values["target"]
+	nodes, e1 := v.List("nodes")
+	jobs, e2 := replica.ReadJobs(v)
+	members, e3 := v.Members()
+	if err := errors.Join(e1, e2, e3); err != nil {
+		return err
+	}
+	if _, member := members.Nodes[target]; !member && !slices.Contains(nodes, target) {
+		return fmt.Errorf("target '%s' does not exist", target)
+	}
+	for _, j := range jobs.All {
+		if j.VMID == vmidOf(c) && j.Target == target && j.ID != c.Values["id"] {
+			return fmt.Errorf("replication job for guest '%d' to target 'local/%s' already exists", j.VMID, target)
+		}
+	}
+	return nil
 }
 
 func (d domain) set(ctx context.Context, c *method.Call) error {
@@ -142,13 +159,20 @@ func (d domain) set(ctx context.Context, c *method.Call) error {
 	return d.jobs.Set(ctx, c)
 }
 
-// checkMode refuses mode sync for a container, and for a second job of a VM.
 func (d domain) checkMode(c *method.Call) error {
+	if c.Values["mode"] != "sync" {
+		return nil
+	}
+	return d.checkSync(c)
+}
+
+// checkSync refuses mode sync for a container, and for a second job of a VM.
+func (d domain) checkSync(c *method.Call) error {
 	v := view.Of(d.Tree)
 	g, found, e1 := v.Locate(vmidOf(c))
 	jobs, e2 := replica.ReadJobs(v)
 	switch err := errors.Join(e1, e2); {
-	case err != nil || c.Values["mode"] != "sync":
+	case err != nil:
 		return err
 	case found && g.Kind != layout.QEMU:
 		return method.BadParameter(map[string]string{"mode": "mode sync works only for VMs"})
@@ -156,6 +180,36 @@ func (d domain) checkMode(c *method.Call) error {
 		return method.BadParameter(map[string]string{"mode": "a VM can have only one job with mode sync"})
 	}
 	return nil
+}
+
+// preview runs the checks of add and of a run, and lists the modes and the target storages that pass them.
+func (d domain) preview(_ context.Context, c *method.Call) (any, error) {
+	g, err := d.locate(c)
+	if err := cmp.Or(mayUseStorage(c), err); err != nil {
+		return nil, err
+	}
+	j := replica.Job{VMID: g.VMID, Target: c.Values["target"], Storage: c.Values["target-storage"]}
+	modes, storages, obstacle := []string{"async"}, []string{}, d.CheckJob(g, j)
+	if d.checkSync(c) == nil {
+		modes = append(modes, "sync")
+	}
+	if j.Target != "" {
+		obstacle = cmp.Or(d.checkTarget(c), obstacle)
+		all, err := d.CopyStorages(j.Target, g.Kind)
+		if err != nil {
+			return nil, err
+		}
+		for _, s := range all {
+			if c.Can("/storage/"+s.ID, "Datastore.AllocateSpace") {
+				storages = append(storages, s.ID)
+			}
+		}
+	}
+	answer := method.Record{"modes": modes, "storages": storages}
+	if obstacle != nil {
+		answer["obstacle"] = obstacle.Error()
+	}
+	return answer, nil
 }
 
 // checkJob refuses a job whose target is its source, and options that exclude each other.

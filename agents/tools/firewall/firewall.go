@@ -9,6 +9,7 @@ import (
 	"log/slog"
 
 	"etcpve/agents/firewall/node"
+	"etcpve/agents/firewall/trace"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/schema"
 	"etcpve/cfs/layout/pvefs"
@@ -23,16 +24,15 @@ type Node struct {
 	Running func(vmid uint32) map[string]string // as in node.Options
 }
 
-// zoneForm is what a packet of a simulation can come from and go to.
-const zoneForm = `(host|outside|nfvm|vm\d+(i\d+)?|ct\d+|([a-zA-Z][a-zA-Z0-9]{0,9})/(\S+))`
-
 // New returns the tool for a place.
 func New(p Node) *cli.Tool {
 	return &cli.Tool{Name: "pve-firewall", Summary: "manage the firewall of a node and its guests", Commands: []cli.Command{
 		{Words: "compile", Summary: "Compile the firewall configuration and print the resulting rules, and whether the rules in the kernel differ.", Run: p.compile},
 		{Words: "localnet", Summary: "Print the management networks of the node and the rules for cluster traffic.", Run: p.localnet},
 		{Words: "restart", Summary: "Reload the firewall configuration and correct any rules in the kernel that differ from it.", Run: p.start},
-		{Words: "simulate", Summary: "Simulate a packet and show whether the configured rules accept or block it.", Run: p.simulate, Options: packetOptions()},
+		{Words: "simulate", Summary: "Simulate a packet and show whether the configured rules accept or block it.", Run: p.simulate, Options: trace.Keys().With(schema.Keys{
+			"verbose": schema.Bool().Else(0).Help("Print each rule that the packet matches."),
+		})},
 		{Words: "start", Summary: "Start the firewall after it was stopped.", Run: p.start, Options: schema.Keys{
 			"debug": schema.Bool().Else(0).Help("Run in the foreground and keep the kernel's rules in sync with the configuration, as the firewall agent does."),
 		}},
@@ -41,22 +41,6 @@ func New(p Node) *cli.Tool {
 		{Words: "test", Summary: "Run the test packets in a directory against the firewall configuration in that directory.", Run: test,
 			Args: []cli.Param{{Name: "directory", Rule: schema.Text().Must().Help("A directory that contains cluster.fw, host.fw, VMID.fw and the file tests.")}}},
 	}}
-}
-
-func packetOptions() schema.Keys {
-	port := func(whose string) *schema.Property {
-		return schema.Integer().Min(1).Max(65535).Help(whose + " port.")
-	}
-	return schema.Keys{
-		"dest":     schema.Named("ip").Help("Destination IP address."),
-		"source":   schema.Named("ip").Help("Source IP address."),
-		"dport":    port("Destination"),
-		"sport":    port("Source"),
-		"from":     schema.Matching(zoneForm).Else("outside").Help("The zone that the packet comes from, such as outside, host or vm100."),
-		"to":       schema.Matching(zoneForm).Else("host").Help("The zone that the packet goes to, such as outside, host or vm100."),
-		"protocol": schema.Matching(`(tcp|udp)`).Else("tcp").Help("IP protocol of the packet."),
-		"verbose":  schema.Bool().Else(0).Help("Print each rule that the packet matches."),
-	}
 }
 
 // agent returns an agent that is not running.

@@ -1,12 +1,11 @@
 package firewall
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
-	"net/netip"
 	"os"
-	"strconv"
 	"strings"
 
 	"etcpve/agents/firewall"
@@ -51,7 +50,7 @@ func (p Node) localnet(ctx context.Context, c *cli.Call) error {
 		return err
 	}
 	host, _ := os.Hostname()
-	fmt.Fprintf(c.Out, "local hostname: %s\n", first(p.Node, host))
+	fmt.Fprintf(c.Out, "local hostname: %s\n", cmp.Or(p.Node, host))
 	if rings := d.Node.Rings; len(rings) > 0 {
 		fmt.Fprintf(c.Out, "local IP address: %s\n", rings[0].Own)
 	}
@@ -82,36 +81,20 @@ func localAlias(cluster *fw.Document) (string, bool) {
 	return alias.Address.String(), ok
 }
 
-func first(a, b string) string {
-	if a != "" {
-		return a
-	}
-	return b
-}
-
 // simulate sends one packet.
 func (p Node) simulate(_ context.Context, c *cli.Call) error {
 	d, err := p.agent(c).Compile()
 	if err != nil {
 		return err
 	}
-	zones := trace.Map{Input: d.Input}
-	from, err := zones.Zone(first(c.Value("from"), "outside"))
-	if err != nil {
-		return err
-	}
-	to, err := zones.Zone(first(c.Value("to"), "host"))
-	if err != nil {
-		return err
-	}
-	packet, err := packetOf(c, from, to, d.Node)
+	q, err := trace.Map{Input: d.Input}.Question(c.Value)
 	if err != nil {
 		return err
 	}
 	fmt.Fprintf(c.Out, "Test packet:\n\n")
 	for _, line := range [][2]string{
-		{"dest", c.Value("dest")}, {"dport", c.Value("dport")}, {"from", from.Name}, {"proto", packet.Protocol},
-		{"source", c.Value("source")}, {"sport", c.Value("sport")}, {"to", to.Name},
+		{"dest", c.Value("dest")}, {"dport", c.Value("dport")}, {"from", q.From.Name}, {"proto", q.Packet.Protocol},
+		{"source", c.Value("source")}, {"sport", c.Value("sport")}, {"to", q.To.Name},
 	} {
 		if line[1] != "" {
 			fmt.Fprintf(c.Out, "  %-8s: %s\n", line[0], line[1])
@@ -122,7 +105,7 @@ func (p Node) simulate(_ context.Context, c *cli.Call) error {
 	if c.Bool("verbose") {
 		tell = func(chain string, r firewall.Rule) { fmt.Fprintf(c.Out, "%s: %s\n", chain, r) }
 	}
-	verdict, steps := trace.Send(d.Rules, packet, from, to, tell)
+	verdict, steps := trace.Send(d.Rules, q.Packet, q.From, q.To, tell)
 	if tell != nil {
 		for _, step := range steps {
 			fmt.Fprintln(c.Out, step)
@@ -130,58 +113,6 @@ func (p Node) simulate(_ context.Context, c *cli.Call) error {
 	}
 	fmt.Fprintf(c.Out, "ACTION: %s\n", verdict)
 	return nil
-}
-
-// anyAddress stands for an address that the caller did not give: one that
-// belongs to nobody here.
-var anyAddress = map[bool]netip.Addr{
-	true:  netip.MustParseAddr("192.0.2.1"),
-	false: netip.MustParseAddr("2001:db8::1"),
-}
-
-func packetOf(c *cli.Call, from, to trace.Zone, n firewall.Node) (p firewall.Packet, err error) {
-	p = firewall.OpeningPacket()
-	p.Protocol = first(c.Value("protocol"), p.Protocol)
-	if p.Source, err = addressOf(c.Value("source"), from, n); err != nil {
-		return p, err
-	}
-	if p.Dest, err = addressOf(c.Value("dest"), to, n); err != nil {
-		return p, err
-	}
-	// An address that was not given is of the family of the one that was.
-	switch {
-	case c.Value("source") == "" && p.Source.Is4() != p.Dest.Is4():
-		p.Source = anyAddress[p.Dest.Is4()]
-	case p.Source.Is4() != p.Dest.Is4() && c.Value("dest") == "":
-		p.Dest = anyAddress[p.Source.Is4()]
-	case p.Source.Is4() != p.Dest.Is4():
-		return p, fmt.Errorf("source and destination must both be IPv4 or both be IPv6")
-	}
-	if p.Source.Is6() {
-		p.FrameType = "IPv6"
-	}
-	for _, port := range []struct {
-		name  string
-		value *int
-	}{{"sport", &p.SourcePort}, {"dport", &p.DestPort}} {
-		if text := c.Value(port.name); text != "" {
-			if *port.value, err = strconv.Atoi(text); err != nil {
-				return p, err
-			}
-		}
-	}
-	return p, nil
-}
-
-// addressOf returns an address that was given, or one that the zone would have.
-func addressOf(given string, z trace.Zone, n firewall.Node) (netip.Addr, error) {
-	switch {
-	case given != "":
-		return netip.ParseAddr(given)
-	case z.Bridge == "" && len(n.Rings) > 0:
-		return n.Rings[0].Own, nil
-	}
-	return anyAddress[true], nil
 }
 
 // test prints what failed, and how many did.
