@@ -24,7 +24,7 @@ var (
 		`remote.migrate|mtunnel|/ha/groups|/ha/resources/.*/migrate$|/health-mute/|\}/maintenance$|/execute$|/sendkey$|/unlink$|/upload$|/subscription$|/sdn/lock$|/sdn$|/sdn/rollback`)
 	// withForm matches those of them that have one after all.
 	withForm = regexp.MustCompile(`^(POST|PUT|DELETE) /etcpve/(alerts/|jobs/|nodes/.*/(recover|renumber|activate|restore)$|nodes/.*/storage/.*/(check|collect|pull)$|maintenance/(policies|update$)|replication/(remotes|jobs|guests)|.*/osd/|` +
-		`gitops$|profiles/|witness$|template-sources$|.*/network/pin$)|/remote_migrate$`)
+		`gitops$|ceph/rotate-keys$|profiles/|witness$|template-sources$|.*/network/pin$)|/remote_migrate$`)
 	placeholder = regexp.MustCompile(`\{\d\}`)
 )
 

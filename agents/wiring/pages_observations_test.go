@@ -148,5 +148,5 @@ func (v *visitor) showsEachNodesRun() {
 	v.does("#/guest/100/backups", "*: More", "Restore as new guest", "node=n2", "vmid=120", "Restore", ".")
 	v.saved("nodes/n2/qemu-server/120.conf", "name: shop")
 	v.does("#/replication", "Replication: Add", "guest=100")
-	v.isBlocked("nothing to replicate")
+	v.isBlocked("no volume on a local storage")
 }

@@ -58,7 +58,7 @@ function LastRun({ job, facts = [] }: { job: Row; facts?: Fact[] }) {
 
 /** The facts are those of the status of jobs.cfg. */
 export const jobCells = (facts?: Fact[]) => ({
-	// Problems and notifications name a job by its ID.
+	// Commands and matchers name a job by its ID.
 	comment: (job: Row) => (
 		<>
 			<b>{jobName(job)}</b> {!!job.comment && <small>{textOf(job.id)}</small>}

@@ -18,7 +18,7 @@ import { Step } from "../parts/step";
 import { run, sure } from "../parts/task";
 import { isRoot, may } from "../rights";
 import { onlineNodes } from "../store";
-import { t, valueName } from "../texts";
+import { t, taskName, valueName } from "../texts";
 import { addDaemon, anyNode, type Daemon, Daemons, installCeph } from "./ceph-daemons";
 import { addOSD, OSDs } from "./ceph-osds";
 import { addPool, CephPools, FileSystems, isOwnPool } from "./ceph-pools";
@@ -112,6 +112,19 @@ function muting(code: string, value: boolean) {
 	return { name, act: () => run(`${code}: ${name}`, "PUT", fill("/cluster/ceph/health-mute/{code}", { code }), { value }) };
 }
 
+/** The health checks that complain of keys of the type aes. */
+const isAboutOldKeys = (code: string) => /^AUTH_INSECURE_(SERVICE|CLIENT)_KEY_TYPE$/.test(code);
+
+const rotateKeys = () =>
+	openForm({
+		title: taskName("cephrotatekeys"),
+		method: "POST /etcpve/ceph/rotate-keys",
+		text: t("rotateKeysHelp"),
+		fields: ["clients", "force"],
+		verb: t("start"),
+		brief: true,
+	});
+
 function Health({ health }: Status) {
 	return (
 		<section class="card across">
@@ -122,7 +135,10 @@ function Health({ health }: Status) {
 						<span class={`state ${muted ? "" : severityColours[severity]}`}>{muted ? `${summary.message} (${t("silenced")})` : summary.message}</span>
 					</summary>
 					<Output text={[name, ...detail.map((line) => line.message)].join("\n")} />
-					<Buttons of={[may("Sys.Modify") && muting(name, !muted)]} about={name} />
+					<Buttons
+						of={[isRoot() && isAboutOldKeys(name) && { name: taskName("cephrotatekeys"), act: rotateKeys }, may("Sys.Modify") && muting(name, !muted)]}
+						about={name}
+					/>
 				</details>
 			))}
 		</section>

@@ -16,6 +16,7 @@ import { may } from "../rights";
 import { guestMethod, guestPath, nameOf, type Resource } from "../store";
 import { type Text, t } from "../texts";
 import { Rules, type Scope } from "./firewall-rules";
+import { traceOffer } from "./firewall-trace";
 
 /** Lists whose items hold lists themselves. The method that adds one also changes its comment, as a rename to the same name. */
 function Nested({ name, id, inner, ...scope }: Scope & { name: Text; noun: Text; id: string; inner: (scope: Scope) => JSX.Element }) {
@@ -128,7 +129,13 @@ function Firewall({ switches, fields, children, ...scope }: FirewallProps) {
 				<Complaints of={status?.errors} />
 			</div>
 			<Rules {...scope} at={`${scope.at}/rules`} filtering={filtering && isKnown} />
-			<Sheet {...scope} name="options" at={`${scope.at}/options`} fields={fields} buttons={[scope.of && { name: t("log"), act: log }]} />
+			<Sheet
+				{...scope}
+				name="options"
+				at={`${scope.at}/options`}
+				fields={fields}
+				buttons={scope.of && [traceOffer(scope.of as Resource), { name: t("log"), act: log }]}
+			/>
 			{children}
 		</>
 	);

@@ -2,12 +2,12 @@
 
 import { ask, Refusal } from "../api";
 import type { Offers } from "../parts/actions";
-import { confirm, Failure } from "../parts/dialog";
+import { confirm, Failure, showPanel } from "../parts/dialog";
 import { Facts } from "../parts/facts";
 import { type Editor, openForm, Part, Setting, Settings, type Typed } from "../parts/form";
-import { useLoad } from "../parts/load";
+import { once, useLoad } from "../parts/load";
 import { Output } from "../parts/log";
-import { type Row, Section } from "../parts/register";
+import { Register, type Row, Section } from "../parts/register";
 import { State } from "../parts/state";
 import { Complaints, type Fact, subjectOf } from "../parts/status";
 import { type Column, Table } from "../parts/table";
@@ -108,6 +108,21 @@ function useOffers(drift?: Drift): Offers {
 	];
 }
 
+/** Where the files of guests differ from the processes and volumes on the nodes. */
+const Findings = () => (
+	<Register
+		name="findings"
+		none="noFindings"
+		at="/etcpve/verify"
+		seconds={once}
+		id="id"
+		rows={(all: Row[]) => all.map((finding, id) => ({ ...finding, id }))}
+		columns={["text", "advice", "node"]}
+		cells={{ text: (finding) => String(finding.text) }}
+		form={{ labels: { text: t("message"), advice: t("remedy") } }}
+	/>
+);
+
 export function Git() {
 	const { data, failure } = useLoad<Drift>("/etcpve/drift", {}, 10);
 	const all = (key: string) => factsOf(data, key);
@@ -139,7 +154,7 @@ export function Git() {
 				<Complaints of={all("error").map((reason) => ({ reason }))} />
 				{all("plan").length > 0 && <Output text={all("plan").join("\n")} />}
 			</Section>
-			<Section name="drift">
+			<Section name="drift" offers={[isRoot() && { name: t("verifyGuests"), act: () => showPanel(t("verifyGuests"), <Findings />) }]}>
 				<Table
 					label={t("drift")}
 					rows={data?.entries}

@@ -6,7 +6,7 @@ import type { Offers } from "../parts/actions";
 import { type ControlProps, listOf, named } from "../parts/choices";
 import { textOf } from "../parts/codec";
 import { GuestPicker, groupOf, Radios } from "../parts/controls";
-import { Failure } from "../parts/dialog";
+import { Failure, showPanel } from "../parts/dialog";
 import { Facts } from "../parts/facts";
 import { type Editor, type Form, openForm, Part, Setting, Settings, type Typed } from "../parts/form";
 import { useLoad } from "../parts/load";
@@ -22,6 +22,7 @@ import { link } from "../router";
 import { isGuest, isUp, nameOf, type Resource, serviceID, snapshot, useStore } from "../store";
 import { type Text, t, valueName } from "../texts";
 import { Failovers } from "./failovers";
+import { FailurePlan } from "./failure-plan";
 
 const guestOf = (sid: unknown) => snapshot().resources?.find((r) => isGuest(r) && serviceID(r) === sid);
 
@@ -210,7 +211,10 @@ export function HA() {
 	const [master] = ofType("master");
 	const isSilent = (part?: Typed) => !part?.status?.includes("(active");
 	const service = (r: Row) => ofType("service").find((s) => s.sid === r.sid);
-	const offers: Offers = [may("Sys.Console") && data && (disarmed ? { name: t("arm"), main: true, act: arm } : { name: t("disarm"), act: disarm })];
+	const offers: Offers = [
+		{ name: t("failurePlan"), act: () => showPanel(t("failurePlan"), <FailurePlan />) },
+		may("Sys.Console") && data && (disarmed ? { name: t("arm"), main: true, act: arm } : { name: t("disarm"), act: disarm }),
+	];
 	const essential = useQuorum().data?.essential?.find((node) => ofType("service").some((s) => s.node === node));
 	const hasQuorum = ofType("quorum").every((part) => Number(part.quorate) === 1);
 	const isCurrent = hasQuorum && !isSilent(master);

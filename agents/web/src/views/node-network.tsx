@@ -4,7 +4,7 @@ import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { at, beside, explain, fill, type Result } from "../api";
 import { byInterface, newAddresses } from "../interface-diff";
 import { moment } from "../numbers";
-import { Buttons } from "../parts/actions";
+import { Buttons, type Offers } from "../parts/actions";
 import { choice, listOf, named } from "../parts/choices";
 import { textOf } from "../parts/codec";
 import { Ticks } from "../parts/controls";
@@ -17,9 +17,8 @@ import { Register, type Row } from "../parts/register";
 import { Complaints } from "../parts/status";
 import { sure } from "../parts/task";
 import { may } from "../rights";
-import { link } from "../router";
 import { guestName, type Resource, useStore } from "../store";
-import { type Text, t, valueName } from "../texts";
+import { t, valueName } from "../texts";
 
 /** For each type that can be created: the beginning of its names, the key with its ports, and its own settings. */
 const types: Record<string, [prefix: string, ports: string, settings: string]> = {
@@ -99,13 +98,18 @@ function InterfaceFields({ node, values, before, set }: Editor & { node: string 
 	);
 }
 
-/** The zones and guests that lose their bridge by the pending changes or by one removal, and the mistakes that the node suspects. */
-function Consequences({ of: n, remove }: { of: Resource; remove?: string }) {
-	const { data, failure } = useLoad<Result<"/etcpve/nodes/*/network/consequences">>(fill("/etcpve/nodes/{node}/network/consequences", n), { remove });
+/** The zones and guests that lose their bridge by the pending changes, one removal or a retry, and the mistakes that the node suspects. */
+function Consequences({ of: n, ...change }: { of: Resource; remove?: string; retry?: boolean }) {
+	const { data, failure } = useLoad<Result<"/etcpve/nodes/*/network/consequences">>(fill("/etcpve/nodes/{node}/network/consequences", n), change);
 	if (!data) return failure ? <p class="alert warn">{t("dependantsUnknown", explain(failure))}</p> : <p class="quiet">{t("checking")}</p>;
-	const { zones = [], guests = [], warnings = [] } = data;
+	const { changes, zones = [], guests = [], warnings = [] } = data;
 	const losses = [zones.length > 0 && t("zonesLoseBridge", zones.join(", ")), guests.length > 0 && t("loseTheirBridge", guests.map(guestName).join(", "))];
-	return <Complaints of={[...losses.filter((text) => text !== false), ...warnings].map((reason) => ({ reason }))} mild />;
+	return (
+		<>
+			{changes && <Diff lines={byInterface(changes)} />}
+			<Complaints of={[...losses.filter((text) => text !== false), ...warnings].map((reason) => ({ reason }))} mild />
+		</>
+	);
 }
 
 const discard = (n: Resource) =>
@@ -134,20 +138,21 @@ function NetworkState({ of: n, applied, isStaged }: { of: Resource; applied?: Ap
 	const deadline = isTesting ? answered + (data.remaining ?? 0) : (applied?.time ?? 0) + (data?.timeout ?? 0);
 	const isUnanswered = !!applied && now < deadline && (answered < applied.time || now - answered > silence);
 	const to = `${n.node}: ${t("network")}`;
-	const alert = (text: string, name: Text, about: Text, verb: "retry" | "adopt") => (
+	const consequences = <Consequences of={n} retry />;
+	const retry = {
+		name: t("tryAgain"),
+		act: () => sure({ to, name: t("tryAgain"), text: t("sureNetwork", n.node), consequences, call: ["POST", `${path}/retry`] }),
+	};
+	const adopt = { name: t("adopt"), act: () => sure({ to, name: t("adopt"), text: t("sureAdopt", n.node), call: ["POST", `${path}/adopt`] }) };
+	const alert = (text: string, offers: Offers) => (
 		<p class="alert warn bar">
 			{text}
 			<span class="buttons">
-				<Buttons
-					of={[
-						may("Sys.Modify", n) && { name: t(name), act: () => sure({ to, name: t(name), text: t(about, n.node), call: ["POST", `${path}/${verb}`] }) },
-						may("Sys.Modify", n) && verb === "retry" && !isStaged && { name: t("discard"), act: () => discard(n) },
-					]}
-				/>
-				{verb === "retry" && !isStaged && <a href={link("file", "nodes", n.node, "interfaces")}>{t("history")}</a>}
+				<Buttons of={may("Sys.Modify", n) ? offers : []} />
 			</span>
 		</p>
 	);
+	const isRolledBack = data?.state === "rolled-back";
 	return (
 		<>
 			{(isTesting || isUnanswered) && (
@@ -166,8 +171,10 @@ function NetworkState({ of: n, applied, isStaged }: { of: Resource; applied?: Ap
 						</a>
 					</p>
 				))}
-			{data?.state === "rolled-back" && alert(t("networkRolledBack", moment(data.time), data.reason ?? ""), "tryAgain", "sureNetwork", "retry")}
-			{data?.state === "drift" && alert(t("networkDrift"), "adopt", "sureAdopt", "adopt")}
+			{isRolledBack && alert(t("networkRolledBack", moment(data.time), data.reason ?? ""), [retry, !isStaged && { name: t("discard"), act: () => discard(n) }])}
+			{/* Staged changes have their own diff and button. */}
+			{isRolledBack && !isStaged && <section class="card">{consequences}</section>}
+			{data?.state === "drift" && alert(t("networkDrift"), [adopt])}
 			<Complaints of={data?.errors ? [{ reason: data.errors }] : []} />
 		</>
 	);

@@ -2,21 +2,23 @@
 
 import { ask, fill } from "../api";
 import type { Offers } from "../parts/actions";
-import { listOf, useChoices } from "../parts/choices";
+import { choice, listOf, useChoices } from "../parts/choices";
 import { textOf } from "../parts/codec";
 import { showPanel } from "../parts/dialog";
 import { isOn } from "../parts/field";
 import { type Editor, openForm, Setting } from "../parts/form";
+import { jobCells, jobName } from "../parts/job";
 import { useLoad } from "../parts/load";
 import { showText } from "../parts/log";
 import { checkPassword, NewPassword } from "../parts/password";
 import { Privileges, PrivilegeTicks, summaryOf } from "../parts/privileges";
 import { display, Register, type Row } from "../parts/register";
 import { Sections } from "../parts/sections";
+import { useStatus } from "../parts/status";
 import { run, sure } from "../parts/task";
 import { aclPath, isRoot, may } from "../rights";
-import { type Resource, tell } from "../store";
-import { type Text, t, valueName, word } from "../texts";
+import { forget, type Resource, tell } from "../store";
+import { labelOf, type Text, t, valueName, word } from "../texts";
 import { GrantFields, RealmFields, UserFields } from "./access-forms";
 
 export const changePassword = (userid: string) =>
@@ -116,7 +118,11 @@ const Factors = ({ userid }: { userid?: string }) => (
 		}
 		columns={["userid", "type", "enable", "description", "created"]}
 		cells={{
-			type: (f) => word(textOf(f.type)),
+			type: (f) => (
+				<>
+					{word(textOf(f.type))} {!!f.isLocked && <small class="cramped1">{t("locked")}</small>}
+				</>
+			),
 			enable: (f) => enabledUnless(!!f.isLocked, f, "locked"),
 			description: (f) => (f.remaining === undefined ? textOf(f.description) : t("keysLeft", Number(f.remaining))),
 		}}
@@ -188,6 +194,12 @@ async function synchronise(realm: Row) {
 		fields: ["scope", "remove-vanished", "enable-new", "dry-run"],
 		verb: t("sync"),
 	});
+}
+
+async function testRealm({ realm }: Row) {
+	const waiting = tell({ text: `${realm}: ${t("checking")}`, isBusy: true });
+	await ask("GET", fill("/access/domains/{realm}/check", { realm })).finally(() => forget(waiting));
+	tell({ text: `${realm}: ${t("realmWorks")}` });
 }
 
 const confirmNamesakes = (realm: Row) =>
@@ -274,6 +286,51 @@ const Roles = () => (
 	/>
 );
 
+const isBuiltInRealm = (realm: Row) => realm.type === "pam" || realm.type === "pve";
+const isDirectory = (realm: Row) => realm.type === "ldap" || realm.type === "ad";
+
+function realmOffers(realm: Row): Offers {
+	return [
+		isDirectory(realm) && { name: t("sync"), act: () => synchronise(realm) },
+		!isBuiltInRealm(realm) && { name: t("test"), act: () => testRealm(realm) },
+		isDirectory(realm) && { name: t("confirmNamesakes"), act: () => confirmNamesakes(realm) },
+	];
+}
+
+const runSyncJob = (job: Row) =>
+	sure({
+		to: jobName(job),
+		name: t("runNow"),
+		text: t("sureRunSyncJob", textOf(job.realm)),
+		mild: true,
+		call: ["POST", "/etcpve/jobs/run", { id: textOf(job.id) }],
+	});
+
+function SyncJobs() {
+	const facts = useStatus("jobs.cfg", 10)?.facts;
+	const directories = useLoad<Row[]>("/access/domains")
+		.data?.filter(isDirectory)
+		.map((r) => choice(textOf(r.realm)));
+	// The file needs both, although the API's schema calls them optional, as in Proxmox VE.
+	const rules = { realm: { optional: 0 }, scope: { optional: 0 } };
+	return (
+		<Register
+			name="syncJobs"
+			noun="syncJob"
+			describe={jobName}
+			at="/cluster/jobs/realm-sync"
+			id="id"
+			needs="User.Modify"
+			columns={["comment", "result", "realm", "schedule", "next-run"]}
+			cells={jobCells(facts)}
+			fields={["id", "comment", "realm", "schedule", "scope", "enabled"]}
+			form={{ labels: { comment: t("name"), result: labelOf("last_sync") } }}
+			add={{ method: "POST /cluster/jobs/realm-sync/{id}", rules, choices: { realm: directories }, begin: { scope: "both" } }}
+			actions={(job) => [may("User.Modify") && { name: t("runNow"), act: () => runSyncJob(job) }]}
+		/>
+	);
+}
+
 const Realms = () => (
 	<>
 		<Register
@@ -288,27 +345,10 @@ const Realms = () => (
 			cells={{ type: (r) => valueName("realm.type", textOf(r.type)) }}
 			form={{ body: (editor) => <RealmFields {...editor} /> }}
 			add={{ begin: { type: "ldap" } }}
-			builtIn={(r) => r.type === "pam" || r.type === "pve"}
-			actions={(r) =>
-				r.type === "ldap" || r.type === "ad"
-					? [
-							{ name: t("sync"), act: () => synchronise(r) },
-							{ name: t("confirmNamesakes"), act: () => confirmNamesakes(r) },
-						]
-					: []
-			}
+			builtIn={isBuiltInRealm}
+			actions={realmOffers}
 		/>
-		<Register
-			name="syncJobs"
-			noun="syncJob"
-			at="/cluster/jobs/realm-sync"
-			id="id"
-			needs="User.Modify"
-			columns={["id", "realm", "schedule", "next-run", "comment"]}
-			cells={{ "next-run": (job) => isOn(job.enabled ?? 1) && display("next-run", job["next-run"]) }}
-			fields={["id", "realm", "schedule", "scope", "enabled", "comment"]}
-			add={{ method: "POST /cluster/jobs/realm-sync/{id}" }}
-		/>
+		<SyncJobs />
 	</>
 );
 

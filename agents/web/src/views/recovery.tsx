@@ -1,6 +1,6 @@
 // The ways to get a guest back whose node is offline: from shared storage, a replicated copy, or a backup.
 
-import { at } from "../api";
+import { at, type Item } from "../api";
 import { span } from "../numbers";
 import { Buttons } from "../parts/actions";
 import { choice } from "../parts/choices";
@@ -22,14 +22,16 @@ const fencing = (node: string): Partial<Form> => ({
 	check: (values) => ({ fenced: !isOn(values.fenced) && t("confirmSwitchedOff") }),
 });
 
+const editInHA = (g: Resource) =>
+	may("Sys.Console") && { name: t("highAvailability"), act: async () => (await import("./ha")).editResource(serviceID(g), true) };
+
 /** The node refuses a copy while HA manages its guest and is not waiting to recover it. */
 function ManagedByHA({ of: { vmid } }: { of: Resource }) {
 	const g = useStore((s) => s.resources)?.find((r) => r.vmid === vmid);
 	if (!g?.hastate || /^(ignored|recovery)$/.test(g.hastate)) return null;
-	const edit = async () => (await import("./ha")).editResource(serviceID(g), true);
 	return (
 		<p class="alert warn">
-			{t("copyOfHAGuest", valueName("ha.state", "ignored"))} <Buttons of={[may("Sys.Console") && { name: t("highAvailability"), act: edit }]} />
+			{t("copyOfHAGuest", valueName("ha.state", "ignored"))} <Buttons of={[editInHA(g)]} />
 		</p>
 	);
 }
@@ -103,8 +105,21 @@ function describe(source: Row): [string, string] {
 	return [t("fromCopyOn", (source.nodes as string[])[0] ?? ""), source.in_sync ? t("inSync") : t("copyAge", ageOf(source))];
 }
 
+type Source = Item<"/etcpve/nodes/*/recovery">;
+
+/** Whether HA recovers a guest that it manages. After a semicolon, the node's reason names commands, for which the button stands. */
+function OutlookOfHA({ of: g, obstacle }: { of: Resource; obstacle?: string }) {
+	if (!obstacle) return <p class="alert warn">{t("recoveredByHA")}</p>;
+	return (
+		<p class="alert bad">
+			{t("notRecoveredByHA", obstacle.replace(/;.*/, ""))} <Buttons of={[editInHA(g)]} />
+		</p>
+	);
+}
+
 function Ways({ of: g, close }: { of: Resource; close: () => void }) {
-	const sources = useLoad<Row[]>(at`/etcpve/nodes/${g.node}/recovery`, { vmid: textOf(g.vmid) });
+	const sources = useLoad<Source[]>(at`/etcpve/nodes/${g.node}/recovery`, { vmid: textOf(g.vmid) });
+	const managed = sources.data?.find((source) => source.ha);
 	const lacksQuorum = useQuorum().data?.quorate === 0;
 	const way = (source: Row) => {
 		const [name, about] = describe(source);
@@ -115,9 +130,9 @@ function Ways({ of: g, close }: { of: Resource; close: () => void }) {
 		return (
 			<div key={name} class="stack">
 				<span class="buttons">
-					<Buttons of={[{ name, act: choose }]} />
+					<Buttons of={[{ name, off: !!source.ha_refuses, act: choose }]} />
 				</span>
-				<small>{about}</small>
+				<small>{source.ha_refuses ? t("notWhileHAManages") : about}</small>
 			</div>
 		);
 	};
@@ -126,7 +141,7 @@ function Ways({ of: g, close }: { of: Resource; close: () => void }) {
 		<Dialog title={`${nameOf(g)}: ${t("recover")}`} close={close}>
 			<div class="stack">
 				{lacksQuorum && <p class="alert bad">{t("recoveryNeedsQuorum")}</p>}
-				{!lacksQuorum && g.hastate && g.hastate !== "ignored" && <p class="alert warn">{t("recoveredByHA")}</p>}
+				{!lacksQuorum && managed && <OutlookOfHA of={g} obstacle={managed.ha_obstacle} />}
 				{sources.failure && <p class="alert bad">{sources.failure.message}</p>}
 				{sources.data?.map((source) => (source.source ? way(source) : noWay(source)))}
 			</div>

@@ -1,5 +1,6 @@
 // Replication: its jobs with their last runs, and the age of each copy.
 
+import { useRef } from "preact/hooks";
 import { ask, at, fill, type Result } from "../api";
 import { ago, span } from "../numbers";
 import { choice, guestChoices, named, storagesFor } from "../parts/choices";
@@ -7,7 +8,7 @@ import { textOf } from "../parts/codec";
 import { Radios } from "../parts/controls";
 import { Obstacle, showPanel } from "../parts/dialog";
 import { isOn } from "../parts/field";
-import { type Editor, openForm, Part, Setting, Settings } from "../parts/form";
+import { type Editor, openForm, Part, Setting, Settings, type Typed } from "../parts/form";
 import { once, useLoad, useResult } from "../parts/load";
 import { LogView } from "../parts/log";
 import { Register, type Row } from "../parts/register";
@@ -15,27 +16,38 @@ import { NextRuns } from "../parts/schedule";
 import { Sections } from "../parts/sections";
 import { run } from "../parts/task";
 import { may } from "../rights";
-import { diskContent, guestName, guestOf, guestPath, nameOf, onlineNodes, type Resource, snapshot, useStore } from "../store";
+import { guestName, guestOf, onlineNodes, type Resource, snapshot, useStore } from "../store";
 import { labelOf, t, valueName } from "../texts";
 import { activateCopy } from "./recovery";
 import { RemoteReplication } from "./remote-replication";
 
+type Verdict = Result<"/etcpve/replication-check">;
+
+/** What the node says of a job. Its choices stay while it is asked again. */
+function useVerdict(id: string | undefined, values: Typed): Verdict {
+	const settings = { id, target: values.target || undefined, "target-storage": values["target-storage"] || undefined };
+	const { data } = useLoad<Verdict>(id ? "/etcpve/replication-check" : "", settings, once);
+	const last = useRef<Verdict>({});
+	last.current = data ?? last.current;
+	return { ...last.current, obstacle: data?.obstacle };
+}
+
 function JobFields({ values, before, set, vmid }: Editor & { vmid?: number }) {
 	const jobs = useLoad<Row[]>(before.id ? "" : "/cluster/replication").data;
 	const guest = guestOf(values.id ?? vmid);
-	const localDisks = useLoad<Result<"/nodes/*/qemu/*/migrate">>(guest && !before.id ? `${guestPath(guest)}/migrate` : "", {}, once).data?.local_disks;
-	const hasNoLocalDisks = localDisks?.every((disk) => disk.cdrom);
 	const isSync = values.mode === "sync";
-	const nodes = snapshot().resources?.filter((r) => r.type === "node" && r.node !== guest?.node) ?? [];
+	const resources = snapshot().resources ?? [];
+	const nodes = resources.filter((r) => r.type === "node" && r.node !== guest?.node);
 	const freeID = (guest: unknown) =>
 		`${guest}-${Math.max(-1, ...(jobs ?? []).filter((j) => String(j.guest) === String(guest)).map((j) => Number(j.jobnum))) + 1}`;
+	const { modes = [], storages = [], obstacle } = useVerdict(guest && (values.id ?? freeID(vmid)), values);
 	return (
 		<Part>
 			{!before.id && !vmid && (
 				<Setting name="guest" rule={{}} required choices={guestChoices()} set={(guest) => set({ guest, id: freeID(guest), target: "" })} />
 			)}
 			<Setting name="target" help="" choices={nodes.map((n) => choice(n.node))} set={(target) => set({ target, id: values.id ?? freeID(vmid) })} />
-			{(isSync || guest?.type !== "lxc") && (
+			{(isSync || modes.includes("sync")) && (
 				<Setting
 					name="mode"
 					control={Radios}
@@ -50,12 +62,9 @@ function JobFields({ values, before, set, vmid }: Editor & { vmid?: number }) {
 				<NextRuns {...values} />
 			</div>
 			{!isSync && <Setting name="keep" label={t("olderStates")} />}
-			<Setting
-				name="target-storage"
-				choices={storagesFor(snapshot().resources?.filter((s) => !s.shared) ?? [], { node: values.target, content: diskContent(guest?.type ?? "") })}
-			/>
+			<Setting name="target-storage" choices={storagesFor(resources, { node: values.target }).filter((s) => storages.includes(s.value))} />
 			<Settings names="max-age verify-days skip-freeze-fs rate comment disable" />
-			{hasNoLocalDisks && guest && <Obstacle>{t("nothingToReplicate", nameOf(guest))}</Obstacle>}
+			{obstacle && !before.id && <Obstacle>{t("jobWouldFail", obstacle)}</Obstacle>}
 		</Part>
 	);
 }
