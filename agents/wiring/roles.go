@@ -45,7 +45,7 @@ var roles = map[string]role{
 	"jobs":               {agentsProcess, true, "Starts the jobs of jobs.cfg and vzdump.cron when they are due.", "jobs.cfg 5"},
 	"lxc":                {agentsProcess, true, "Starts, stops and changes containers according to nodes/NODE/lxc/ and power/.", "pct.conf 5"},
 	"maintenance":        {agentsProcess, true, "Drains the node, takes its turn in a rolling update, and balances guests, according to maintenance.cfg.", "etcpve-maintenance 7"},
-	"multipath":          {agentsProcess, true, "Applies multipath.cfg and multipath-overrides.conf to the node, and reports the paths to its LUNs.", "multipath.cfg 5"},
+	"multipath":          {agentsProcess, true, "Applies multipath.cfg and multipath-overrides.conf to the node, and reports the paths to its LUNs.", "etcpve-san 7"},
 	"network":            {agentsProcess, true, "Applies nodes/NODE/interfaces and nic-names to the node's network, and rolls back a change that cuts the node off.", "etcpve-interfaces 5"},
 	"proxy":              {proxyProcess, false, "Accepts the connections to the ports 8006, 8007 and 3128 as the user www-data, decrypts them, and relays them to the agents rest, datastores and spice.", "etcpve-security 7"},
 	"qemu":               {agentsProcess, true, "Starts, stops and changes virtual machines according to nodes/NODE/qemu-server/ and power/.", "qm.conf 5"},
