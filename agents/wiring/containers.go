@@ -72,5 +72,5 @@ func (c containers) Tasks() (kinds.Tasks, error) {
 }
 
 func (c containers) Methods() []method.Method {
-	return append(ctmethods.Table(c.guestMethods(c.log), c.containerRun()), c.tunnelMethods(layout.LXC, c.containerRun(), c.log)...)
+	return append(ctmethods.Table(c.guestMethods(c.log), c.containerRun(), c.containerLogs()), c.tunnelMethods(layout.LXC, c.containerRun(), c.log)...)
 }

@@ -73,6 +73,7 @@ func forwardingMethods() map[string]string {
 	maps.Copy(all, map[string]string{
 		"POST" + vm + "/status/reset": "qmreset", "POST" + vm + "/config": "qmconfig background_delay", "PUT" + vm + "/cloudinit": "qmcloudinit",
 		"PUT" + vm + "/unlink": "qmconfig idlist", "POST" + vm + "/move_disk": "qmmove", "POST" + ct + "/move_volume": "move_volume",
+		"POST /etcpve/nodes/{node}/lxc/{vmid}/fsck": "vzfsck",
 	})
 	return all
 }

@@ -24,7 +24,7 @@ const taskCommand = "run-task"
 
 // longTasks are the types of task that get a process of their own.
 var longTasks = strings.Fields(`vzdump vzverify qmrestore vzrestore qmclone vzclone qmigrate qmtunnel vzmigrate vztunnel
-	qmmove move_volume imgcopy imgreceive qmprovision vzprovision vzimage vzupdate
+	qmmove move_volume imgcopy imgreceive qmprovision vzprovision vzimage vzupdate vzfsck
 	qmclonesend qmclonereceive vzclonesend vzclonereceive
 	startall stopall suspendall migrateall bulkstartall bulkstopall bulksuspendall bulkmigrateall`)
 

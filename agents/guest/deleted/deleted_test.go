@@ -214,6 +214,20 @@ func TestAnEntryNamesWhatItsRestoreWouldLack(t *testing.T) {
 	}
 }
 
+func TestAnEntrySaysThatItsVMIDIsTaken(t *testing.T) {
+	tree := pvefs.At(newTree(t))
+	add(t, tree, 100, 1, trash.Entry{Reason: trash.Destroyed}, "name: old\n")
+	if err := os.MkdirAll(tree.Path("nodes/n1/qemu-server"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	put(t, tree, "nodes/n1/qemu-server/100.conf", "name: new\n")
+	guestlist.WriteSingleNode(t, tree)
+	answer, err := Domain{Storages: storage.Catalog{Tree: tree, Node: "n1"}}.list(t.Context(), &method.Call{Rights: method.All{}})
+	if listed, _ := answer.([]method.Record); err != nil || len(listed) != 1 || listed[0]["vmid-taken"] != method.Flag(true) {
+		t.Errorf("the list is %v, %v; want vmid-taken", answer, err)
+	}
+}
+
 func TestSharedVolumesOfAFormerMemberAreKept(t *testing.T) {
 	for nodes, wantKept := range map[string]bool{`"n1": {}, "n3": {}`: false, `"n3": {}`: true} {
 		tree, shared := pvefs.At(newTree(t)), t.TempDir()

@@ -91,7 +91,7 @@ func (d Domain) describe(bin trash.Bin, e trash.Entry, days int) method.Record {
 	r.Put("volumes", strings.Join(volumes, ","))
 	r.Put("missing", strings.Join(missingVolumes(bin, e), ","))
 	if err := d.checkRestore(bin, e); err != nil {
-		r["obstacle"] = err.Error()
+		r["obstacle"], r["vmid-taken"] = err.Error(), method.Flag(errors.Is(err, errTaken))
 	}
 	if at, expires := e.Expires(days); expires {
 		r["expires"] = at.Unix()
@@ -144,8 +144,10 @@ func (d Domain) checkRestore(bin trash.Bin, e trash.Entry) error {
 	return nil
 }
 
+var errTaken = errors.New("is now used by another guest: renumber or destroy that guest first")
+
 func vmidIsTaken(e trash.Entry) error {
-	return fmt.Errorf("the VMID %d is now used by another guest: renumber or destroy that guest first", e.VMID)
+	return fmt.Errorf("the VMID %d %w", e.VMID, errTaken)
 }
 
 // chosen returns the entry that a call names, unless the caller had no access to its guest.

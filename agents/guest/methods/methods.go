@@ -35,6 +35,8 @@ type Domain struct {
 	Logs     string           // where the logs of this node's tasks are, for who waits for one
 	Log      *slog.Logger
 
+	// Obstacles are the checks of the kind's own tasks, by the action whose preview makes them.
+	Obstacles map[string]Obstacle
 	// History is what guests took, by the key of their samples.
 	History sample.History
 	// Care is what HA does for a service.

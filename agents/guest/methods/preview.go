@@ -1,25 +1,33 @@
 package methods
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
+	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/job"
 	"etcpve/agents/guest/verbs"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/storage"
+	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/rules/trash"
 	"etcpve/cfs/format/schema"
 )
+
+// An Obstacle returns why a task would refuse a guest with a configuration. It changes nothing, and its job has no log.
+type Obstacle func(context.Context, job.Job, *guest.Config) error
 
 // previewing is the method that makes the checks of a task without starting it.
 func (d Domain) previewing() method.Method {
 	destroy := d.taskKeys("destroy")
 	return method.Method{At: "GET /etcpve/nodes/{node}/{kind}/{vmid}/preview", Text: "Show why an action on a guest would be refused, and what it would remove.",
 		Needs: audit(), OnNode: true, Do: d.About(preview), Keys: schema.Keys{
-			"action": schema.Choice(verbs.Previewed()...).Must().Help("The action to check."),
-			"disk":   schema.Named("pve-configid").Help("Configuration key of the disk, for resize and delete-disk."),
+			"action": schema.Choice(append(verbs.Previewed(), slices.Sorted(maps.Keys(d.Obstacles))...)...).Must().Help("The action to check."),
+			"disk":   schema.Named("pve-configid").Help("Configuration key of the disk, if the action is about one."),
 			"purge":  destroy["purge"],
 			"trash":  destroy["trash"],
 		}}
@@ -33,10 +41,18 @@ type observer struct {
 
 func (o observer) Running(context.Context, uint32) (bool, error) { return o.runs, nil }
 
-func preview(ctx context.Context, a *Asked) (any, error) {
+// previewAction makes the checks of a task that all kinds of guest have, or of one that only this kind has.
+func (a *Asked) previewAction(ctx context.Context, action string) (verbs.Preview, error) {
 	vmid := a.Guest.VMID
 	work := verbs.Work{Job: job.Job{Files: a.Files(), Catalog: a.Domain.Storages.For(vmid), Guest: observer{runs: a.Runs(ctx)}, VMID: vmid, Params: a.Params}}
-	p, err := work.Preview(ctx, a.Values["action"])
+	if obstacle := a.Domain.Obstacles[action]; obstacle != nil {
+		return verbs.Preview{Obstacle: cmp.Or(guestkit.CheckLock(a.Guest.Config), obstacle(ctx, work.Job, a.Guest.Config))}, nil
+	}
+	return work.Preview(ctx, action)
+}
+
+func preview(ctx context.Context, a *Asked) (any, error) {
+	p, err := a.previewAction(ctx, a.Values["action"])
 	if err != nil {
 		return nil, err
 	}

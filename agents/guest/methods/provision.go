@@ -35,6 +35,7 @@ func (d Domain) provisioning() []method.Method {
 		{At: "PUT" + one + "/resize", Tool: "{tool} " + resizes + " <vmid> <disk> <size>", Text: "Increase the size of a disk.", Needs: method.On("/vms/{vmid}", "VM.Config.Disk"),
 			Do: d.Task("resize", Unlocked, resizable), Keys: tasks.ResizeKeys(d.Kind)},
 		d.renumbering(),
+		d.rescanning(),
 		d.previewing(),
 		{At: "GET" + one + "/feature", Text: "Check whether a guest's disks support snapshots, linked clones or full copies.", Needs: audit(), Do: d.About(feature), Keys: schema.Keys{
 			"feature":  schema.Choice("snapshot", "clone", "copy").Must().Help("The feature to check for."),

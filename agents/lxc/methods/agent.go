@@ -37,7 +37,7 @@ func (g guestAgent) methods() []method.Method {
 		guests.ExecStatusMethod(method.Method{At: "GET" + one + "/exec-status", Text: "Show the exit status and output of a program that was started in a container.", Do: g.inside(g.execStatus)}),
 		guests.FileReadMethod(method.Method{At: "GET" + one + "/file-read", Text: "Read a file in a container.", Do: g.inside(readFile)}),
 		guests.FileWriteMethod(method.Method{At: "POST" + one + "/file-write", Text: "Write a file in a container.", Do: g.inside(writeFile)}),
-		{At: "GET /etcpve/nodes/{node}/lxc/{vmid}/attach", Text: "Run a program in a container over a WebSocket. 'pct exec' on another node uses this method.", For: method.Root, OnNode: true, Upgrade: g.attach},
+		{At: "GET" + extension + "/attach", Text: "Run a program in a container over a WebSocket. 'pct exec' on another node uses this method.", For: method.Root, OnNode: true, Upgrade: g.attach},
 	}
 }
 

@@ -29,6 +29,9 @@ import (
 // one is where a container is in the API.
 const one = " /nodes/{node}/lxc/{vmid}"
 
+// extension is where it has the methods that Proxmox VE lacks.
+const extension = " /etcpve/nodes/{node}/lxc/{vmid}"
+
 // A driver answers what only liblxc's guests know.
 type driver struct {
 	guests.Domain
@@ -36,9 +39,10 @@ type driver struct {
 }
 
 // Table returns all methods about containers. Their kind, its driver and its extras are
-// filled in; run is the run directory of the node's containers.
-func Table(d guests.Domain, run string) []method.Method {
+// filled in; run is the run directory of the node's containers, and output has what they print.
+func Table(d guests.Domain, run, output string) []method.Method {
 	d.Kind, d.Driver = layout.LXC, driver{d, run}
+	d.Obstacles = map[string]guests.Obstacle{"fsck": previewFsck}
 	d.Extras = map[string]guests.Extra{
 		"start":    {Root: "skiplock", Check: notRunning},
 		"stop":     {Root: "skiplock", Check: notStopped},
@@ -46,7 +50,7 @@ func Table(d guests.Domain, run string) []method.Method {
 	}
 	needs := method.On("/vms/{vmid}", "VM.PowerMgmt")
 	own := []method.Method{
-		remote.Method(d),
+		remote.Method(d), fsckMethod(d), logMethod(d, output),
 		{At: "POST" + one + "/status/suspend", Tool: "pct suspend <vmid>", Text: "Suspend a container by freezing all of its processes.", Needs: needs, Do: d.Task("suspend", guests.Unlocked, guests.Running)},
 		{At: "POST" + one + "/status/resume", Tool: "pct resume <vmid>", Text: "Resume a suspended container.", Needs: needs, Do: d.Task("resume", guests.Unlocked, guests.Running)},
 	}

@@ -42,6 +42,7 @@ func Of(j job.Job) verbs.Work {
 const (
 	Move   = "move_volume"
 	Rescan = "vzrescan" // Proxmox VE does it without a task
+	Fsck   = "vzfsck"   // likewise
 )
 
 // Tasks are those of the containers of a node.
@@ -55,11 +56,11 @@ func Tasks(at node.Node) kinds.Tasks {
 	tasks := kinds.Work{Kind: layout.LXC, Job: at.Job, Guest: Of, Snapshots: func(j job.Job) snapshot.Work { return snapshot.Work{Job: j, Returned: at.Release} }}.Tasks(
 		map[string]kinds.Verb{
 			is("start"): run(power.start), is("stop"): run(power.stop), is("shutdown"): run(power.shutdown), is("reboot"): run(power.reboot),
-			is("suspend"): run(power.suspend), is("resume"): run(power.resume), is("config"): configure, "resize": resize,
+			is("suspend"): run(power.suspend), is("resume"): run(power.resume), is("config"): configure, "resize": resize, Fsck: fsck,
 			Move: func(ctx context.Context, j job.Job) error { return Of(j).Move(ctx) }, Rescan: func(ctx context.Context, j job.Job) error { return Of(j).Rescan(ctx) },
 		},
 		map[string]kinds.Verb{
-			is("reboot"): run(power.RepairReboot), "resize": repairResize,
+			is("reboot"): run(power.RepairReboot), "resize": repairResize, Fsck: repairFsck,
 			is("config"): func(ctx context.Context, j job.Job) error {
 				if err := at.UnmountAside(ctx, j.VMID); err != nil {
 					return err

@@ -15,8 +15,6 @@ func Commands(of guests.Domain, run string) []method.Method {
 	d := newDomain(of, run)
 	all := []method.Method{
 		{Tool: "qm disk import <vmid> <source> <storage>", Text: "Import a disk image into a storage and add it to the VM as an unused disk.", Do: d.Task("", guests.Unlocked, by(verbs.ImportDisk)), Keys: tasks.Parameters(verbs.ImportDisk)},
-		{Tool: "qm enroll-efi-keys <vmid>", Do: d.Task("", guests.Unlocked, by(verbs.Enroll)),
-			Text: "Enroll Microsoft's 2023 Secure Boot certificates on the EFI disk of a stopped VM. The disk must have pre-enrolled-keys set. Only the certificates available on this node are enrolled; the task log names the missing ones."},
 		{Tool: "qm unlock <vmid>", Text: "Remove a stale lock from a VM. A hibernated VM and a standby keep their locks.", Do: d.About(unlock)},
 		{Tool: "qmrestore <archive> <vmid>", Text: "Restore a VM from a vzdump backup.", Do: d.create, Keys: tasks.Parameters(verbs.Restore)},
 	}

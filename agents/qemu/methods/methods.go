@@ -28,6 +28,7 @@ type domain struct {
 
 func newDomain(d guests.Domain, run string) domain {
 	d.Kind, d.Driver, d.Extras = layout.QEMU, driver{d, run}, extras()
+	d.Obstacles = map[string]guests.Obstacle{"enroll-efi-keys": previewEnroll}
 	return domain{d, run}
 }
 
@@ -35,7 +36,7 @@ func newDomain(d guests.Domain, run string) domain {
 // in; run is where the node's VMs have their sockets.
 func Table(of guests.Domain, run string) []method.Method {
 	d := newDomain(of, run)
-	own := slices.Concat(d.power(), d.settings(), d.creation(), []method.Method{remote.Method(d.Domain)}, d.cloudInit(), d.monitors(), d.agents())
+	own := slices.Concat(d.power(), d.settings(), d.creation(), []method.Method{remote.Method(d.Domain), d.enrollMethod()}, d.cloudInit(), d.monitors(), d.agents())
 	return append(guests.Table(d.Domain), method.Table(guests.Names(), own...)...)
 }
 

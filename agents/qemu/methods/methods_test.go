@@ -50,6 +50,9 @@ func TestGoldenMethods(t *testing.T) {
 		"PUT /nodes/{node}/qemu/{vmid}/config: after":    "likewise",
 		"PUT /nodes/{node}/qemu/{vmid}/config: ready":    "likewise",
 
+		"POST /etcpve/nodes/{node}/qemu/{vmid}/rescan":          "the web interface does what qm does",
+		"POST /etcpve/nodes/{node}/qemu/{vmid}/enroll-efi-keys": "likewise",
+
 		"POST /nodes/{node}/qemu: pci-layout":               "a key of our own",
 		"POST /nodes/{node}/qemu/{vmid}/config: pci-layout": "likewise",
 		"PUT /nodes/{node}/qemu/{vmid}/config: pci-layout":  "likewise",

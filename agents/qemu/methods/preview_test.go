@@ -28,6 +28,8 @@ func TestPreviewsSayWhatTasksWouldDo(t *testing.T) {
 	says("100", "action=resize&disk=scsi0", `"removed":[]`, "!obstacle")
 	says("100", "action=linked-clone", "linked clone feature")
 	says("101", "action=destroy", "is running")
+	says("101", "action=enroll-efi-keys", "shut it down first")
+	says("102", "action=enroll-efi-keys", "has no EFI disk")
 	says("103", "action=destroy", `"protected":1`)
 	says("102", "action=destroy&trash=1", `"removed":["`+disk, `"trash-days":7,"trash-optional":1`, "pool 'web'", "!obstacle")
 	says("102", "action=delete-disk&disk=unused0", `"removed":["`+disk, `"trash-days":0`, "!obstacle")

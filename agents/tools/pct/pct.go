@@ -46,7 +46,7 @@ func (p Node) node() node.Node {
 func (p Node) methods() []method.Method {
 	d := guests.Domain{Tree: p.Tree, Node: p.Node, Storages: p.Storages, Logs: p.TaskLogs, Log: slog.New(slog.DiscardHandler)}
 	maker := create.Maker{At: p.node()}
-	return append(methods.Table(d, p.RunDir), maker.Methods(p.TaskLogs)...)
+	return append(methods.Table(d, p.RunDir, p.Output), maker.Methods(p.TaskLogs)...)
 }
 
 // New returns the tool for a place.

@@ -16,18 +16,15 @@ import (
 	"etcpve/agents/guest/conf"
 	"etcpve/agents/guest/guestkit"
 	"etcpve/agents/guest/view"
-	"etcpve/agents/kit/host"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/task"
 	"etcpve/agents/lxc/inside"
 	"etcpve/agents/lxc/mounted"
-	"etcpve/agents/lxc/node"
 	"etcpve/agents/lxc/verbs"
 	"etcpve/cfs/cli"
 	"etcpve/cfs/format/guest"
 	"etcpve/cfs/format/render"
 	"etcpve/cfs/format/schema"
-	"etcpve/cfs/format/tasks"
 	"etcpve/cfs/layout"
 )
 
@@ -44,10 +41,6 @@ func (p Node) volumes() []cli.Command {
 		{Words: "df", Summary: "Show the disk usage of a container's volumes.", Run: p.withoutStart(Node.df), Args: vmid()},
 		{Words: "fstrim", Summary: "Run fstrim on a container's file systems, so that the storage can reclaim unused blocks.", Run: p.withoutStart(Node.fstrim), Args: vmid(),
 			Options: schema.Keys{"ignore-mountpoints": schema.Bool().Help("Trim only the root file system and skip the mount points.")}},
-		{Words: "fsck", Summary: "Run a file system check (fsck) on a volume of a stopped container.", Run: p.withoutStart(Node.fsck), Args: vmid(), Options: schema.Keys{
-			"device": schema.Choice(tasks.Drives(layout.LXC)...).Else("rootfs").Help("Configuration key of the volume, such as rootfs or mp0."),
-			"force":  schema.Bool().Else(0).Help("Check the file system even if it is marked clean."),
-		}},
 	}
 }
 
@@ -298,44 +291,4 @@ func (p Node) fstrim(ctx context.Context, c *cli.Call) error {
 func isDir(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.IsDir()
-}
-
-func (p Node) fsck(ctx context.Context, c *cli.Call) error {
-	n, file, runs, err := p.load(ctx, c)
-	if err == nil && runs {
-		err = errors.New("cannot run fsck on active container")
-	}
-	if err == nil && file.Main.Bool(layout.LXC, "template") {
-		err = errors.New("cannot run fsck on a template, whose volumes are read-only: check a full clone instead")
-	}
-	if err == nil {
-		err = guestkit.CheckLock(file)
-	}
-	if err != nil {
-		return err
-	}
-	key := cmp.Or(c.Value("device"), "rootfs")
-	v, err := guest.ParseVolume(layout.LXC, key, file.Main.Get(key))
-	if err != nil {
-		return err
-	}
-	path, err := p.Storages.ActivePath(ctx, v.Volume, "")
-	if err == nil && isDir(path) {
-		err = fmt.Errorf("%s: '%s' is a directory volume, which has no file system to check", key, v.Volume)
-	}
-	if err != nil {
-		return err
-	}
-	argv := []string{"fsck", "-a", "-l"}
-	if c.Bool("force") {
-		argv = append(argv, "-f")
-	}
-	return p.node().WithLock(ctx, n, func(conf.Files) error {
-		said, err := host.System{}.Run(ctx, node.OnFileSystem(path, argv...))
-		fmt.Fprintf(c.Out, "%s", said)
-		if exit, ok := errors.AsType[*host.ExitError](err); ok && exit.Code == 1 { // it has mended something
-			return nil
-		}
-		return err
-	})
 }

@@ -81,6 +81,10 @@ func containerChangeTypes() []Type {
 			Aliases: map[string]string{"volume": "disk", "target-volume": "target-disk"}},
 		provisionType("vzprovision", layout.LXC),
 		rescanType("vzrescan"),
+		{Name: "vzfsck", Access: Exclusive, Text: "Check and repair a file system of a stopped container.", Keys: schema.Keys{
+			"device": schema.Choice(Drives(layout.LXC)...).Else("rootfs").Help("Configuration key of the volume, such as rootfs or mp0."),
+			"force":  schema.Bool().Else(0).Help("Check the file system even if it is marked clean."),
+		}},
 	}
 }
 

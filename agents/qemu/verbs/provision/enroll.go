@@ -30,27 +30,11 @@ func (j Work) Enroll(ctx context.Context) error {
 		return err
 	}
 	return j.Edit(ctx, j.VMID, func(c *guest.Config) error {
-		running, err := j.Running(ctx, j.VMID)
-		if err == nil {
-			err = guestkit.CheckLock(c)
-		}
-		switch {
-		case err != nil:
+		v, err := CheckEnroll(ctx, j.Job, c)
+		if err != nil {
 			return err
-		case running:
-			return fmt.Errorf("VM %d is running", j.VMID)
-		case c.Main.Bool(layout.QEMU, "template"):
-			return fmt.Errorf("VM %d is a template, so its disks cannot be changed", j.VMID)
-		case !c.Main.Has("efidisk0"):
-			return fmt.Errorf("VM %d has no EFI disk", j.VMID)
 		}
-		v, err := guest.ParseVolume(layout.QEMU, "efidisk0", c.Main.Get("efidisk0"))
-		if err == nil && v.Options["pre-enrolled-keys"] != "1" {
-			err = errors.New("pre-enrolled-keys is not set, so Microsoft's keys are not enrolled")
-		}
-		if err == nil {
-			err = j.CheckOwner(ctx, v.Volume, storage.Write)
-		}
+		err = j.CheckOwner(ctx, v.Volume, storage.Write)
 		if err == nil {
 			err = j.enroll(ctx, &v)
 		}
@@ -60,6 +44,32 @@ func (j Work) Enroll(ctx context.Context) error {
 		c.Main.Set("efidisk0", v.String())
 		return nil
 	})
+}
+
+// CheckEnroll returns the EFI disk of a VM, or why no certificates can be added to it now.
+func CheckEnroll(ctx context.Context, j job.Job, c *guest.Config) (v guest.Volume, err error) {
+	running, err := j.Running(ctx, j.VMID)
+	if err == nil {
+		err = guestkit.CheckLock(c)
+	}
+	switch {
+	case err != nil:
+		return v, err
+	case running:
+		return v, fmt.Errorf("VM %d is running: shut it down first", j.VMID)
+	case c.Main.Bool(layout.QEMU, "template"):
+		return v, fmt.Errorf("VM %d is a template, so its disks cannot be changed", j.VMID)
+	case !c.Main.Has("efidisk0"):
+		return v, fmt.Errorf("VM %d has no EFI disk", j.VMID)
+	}
+	v, err = guest.ParseVolume(layout.QEMU, "efidisk0", c.Main.Get("efidisk0"))
+	if err != nil {
+		return v, fmt.Errorf("efidisk0: %w", err)
+	}
+	if v.Options["pre-enrolled-keys"] != "1" {
+		return v, errors.New("efidisk0: pre-enrolled-keys is not set, so Microsoft's keys are not enrolled")
+	}
+	return v, nil
 }
 
 // RepairEnroll does it once more: what a dead agent has left is the old store or

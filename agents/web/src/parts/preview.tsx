@@ -6,10 +6,12 @@ import { t } from "../texts";
 import { Obstacle } from "./dialog";
 
 export type Preview = Result<"/etcpve/nodes/*/*/*/preview">;
-type Action = "destroy" | "delete-disk" | "template" | "renumber" | "resize" | "linked-clone";
+type Action = "destroy" | "delete-disk" | "template" | "renumber" | "resize" | "linked-clone" | "enroll-efi-keys" | "fsck";
+
+export const isOlderNode = (e: unknown) => refusal(e).status === 501;
 
 /** A node with an older release has no preview. It checks the action itself, and keeps nothing on request. */
-export const unlessOlderNode = (e: unknown) => (refusal(e).status === 501 ? {} : Promise.reject(e));
+export const unlessOlderNode = (e: unknown) => (isOlderNode(e) ? {} : Promise.reject(e));
 
 export const preview = (g: Resource, action: Action, values: Values = {}): Promise<Preview> =>
 	ask<Preview>("GET", `/etcpve${guestPath(g)}/preview`, { action, ...values }).catch(unlessOlderNode);

@@ -30,9 +30,11 @@ export type Status = {
 
 const isTask = (answer: unknown): answer is string => typeof answer === "string" && answer.startsWith("UPID:");
 
+const nodeOf = (upid: string) => upid.split(":")[1] ?? "";
+
 /** Says what was begun, if an answer names a task; what is done already is shown anew. */
 export function begun(text: string, answer: unknown, retry?: () => unknown) {
-	if (isTask(answer)) tell({ text, upid: answer, node: answer.split(":")[1], retry });
+	if (isTask(answer)) tell({ text, upid: answer, node: nodeOf(answer), retry });
 	settle();
 }
 
@@ -67,15 +69,20 @@ type Deed<V extends Verb, P extends string> = {
 	obstacle?: string;
 	/** What else it takes along or breaks. */
 	consequences?: ComponentChildren;
+	/** The result of its task is in the log. */
+	opensLog?: boolean;
 	done?: () => void;
 };
 
 /** Uses a method after a question. A refusal stands in the dialog. */
-export function sure<V extends Verb, P extends string>({ to, name, call: [verb, path, values], done, obstacle, consequences, ...asked }: Deed<V, P>) {
+export function sure<V extends Verb, P extends string>({ to, name, call: [verb, path, values], done, obstacle, consequences, opensLog, ...asked }: Deed<V, P>) {
 	const checkGuest = sameGuests(/\/(?:qemu|lxc)\/(\d+)/.exec(path)?.[1]);
 	const act = async () => {
 		await checkGuest();
-		begun(`${to}: ${name}`, await ask<unknown, V, P>(verb, path, values));
+		const answer = await ask<unknown, V, P>(verb, path, values);
+		begun(`${to}: ${name}`, answer);
+		// After the question has closed, which takes the focus back to its button.
+		if (opensLog && isTask(answer)) setTimeout(() => showLog(nodeOf(answer), answer, `${to}: ${name}`));
 		done?.();
 	};
 	const more = (
@@ -108,7 +115,7 @@ async function readStatus(node: string, upid: string): Promise<Status> {
 export async function ended(answer: unknown, pause = 1000, until = Infinity): Promise<string | undefined> {
 	if (!isTask(answer)) return;
 	while (Date.now() < until) {
-		const now = await readStatus(answer.split(":")[1] ?? "", answer);
+		const now = await readStatus(nodeOf(answer), answer);
 		if (now.status === "stopped") return good(now.exitstatus) ? undefined : now.exitstatus;
 		await new Promise((then) => setTimeout(then, pause));
 	}

@@ -1,8 +1,11 @@
-// The image that a container runs, and the button that updates it.
+// The image that a container runs, the button that updates it, and the output of its program.
 
+import { fill } from "../api";
 import { guestForm } from "../guest-form";
 import { Buttons } from "../parts/actions";
 import { Facts } from "../parts/facts";
+import { useLoad } from "../parts/load";
+import { Output } from "../parts/log";
 import type { FileStatus } from "../parts/status";
 import { may } from "../rights";
 import type { Resource } from "../store";
@@ -27,6 +30,21 @@ export function ImageCard({ of: g, status }: { of: Resource; status?: FileStatus
 					},
 				]}
 			/>
+		</section>
+	);
+}
+
+/** What a program prints for a terminal: colours, movements of the cursor, and carriage returns. */
+const terminalCodes = /\p{Cc}\[[\d;?]*[a-z]|\r/giu;
+
+/** A system container has no output. */
+export function OutputCard({ of: g }: { of: Resource }) {
+	const { data } = useLoad<string>(fill("/etcpve/nodes/{node}/lxc/{vmid}/log", g), {}, 10);
+	if (!data) return null;
+	return (
+		<section class="card across">
+			<h2>{t("programOutput")}</h2>
+			<Output text={data.replace(terminalCodes, "")} tail />
 		</section>
 	);
 }

@@ -19,6 +19,7 @@ import type { Properties, Property } from "../schema";
 import { guestMethod, guestPath, nameOf, type Resource } from "../store";
 import { t } from "../texts";
 import { additions, attach, deviceName, editSetting, isMount, moveDisk, reassign, resize } from "./guest-devices";
+import { checkFileSystem, enrollKeys, rescan } from "./guest-repairs";
 import { GuestValue } from "./guest-values";
 
 type Entry = { key: string; value?: string | number; pending?: string | number; delete?: number };
@@ -134,6 +135,7 @@ function Entries({ of: g, part }: { of: Resource; part: Part }) {
 					<Buttons
 						of={[
 							{ name: t("allSettings"), off: !data, act: everything },
+							part === "hardware" && may("VM.Config.Disk", g) && may("Datastore.Allocate") && { name: t("rescan"), act: () => rescan(g) },
 							part === "cloudInit" && { name: t("regenerate"), act: regenerate },
 							part === "cloudInit" && { name: t("generatedData"), act: () => showGenerated(g) },
 						]}
@@ -179,6 +181,8 @@ function offersFor(g: Resource, s: Entry, values: Typed, ignored: boolean): Offe
 		unused && { name: t("attach"), act: () => attach(g, value.split(",")[0] ?? "") },
 		hasVolume && { name: t("moveDisk"), act: () => moveDisk(g, s.key) },
 		(isDisk || unused) && { name: t("reassign"), act: () => reassign(g, s.key) },
+		isMount(s.key) && { name: t("checkFileSystem"), act: () => checkFileSystem(g, s.key) },
+		s.key === "efidisk0" && { name: t("enrollKeys"), act: () => enrollKeys(g) },
 		waits(s) && { name: t("revert"), act: () => run(to, "PUT", config, { revert: s.key }) },
 		s.value !== undefined && !s.delete && (ignored || /^(?!smbios)[a-z]+\d+$/.test(s.key)) && { name, act: remove },
 	];

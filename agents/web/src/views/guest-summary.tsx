@@ -13,7 +13,7 @@ import { Complaints, configFile, usePlacement, useStatus } from "../parts/status
 import { may } from "../rights";
 import { guestMethod, guestPath, isUp, type Resource, serviceID } from "../store";
 import { t, word } from "../texts";
-import { ImageCard } from "./guest-image";
+import { ImageCard, OutputCard } from "./guest-image";
 
 export function GuestHead({ of: g }: { of: Resource }) {
 	const cloning = !!g.template && !g.unreachable && may("VM.Clone", g) && { name: t("clone"), main: true, act: () => clone(g) };
@@ -65,6 +65,7 @@ export function GuestSummary({ of: g }: { of: Resource }) {
 			</section>
 			<ImageCard of={g} status={status} />
 			<Description at={`${guestMethod(g)}/config`} of={g} needs="VM.Config.Options" />
+			{g.type === "lxc" && may("VM.Console", g) && <OutputCard of={g} />}
 			<Graphs path={`${guestPath(g)}/rrddata`} />
 		</div>
 	);

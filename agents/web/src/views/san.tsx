@@ -1,12 +1,18 @@
-// The SAN: each LUN with its paths on each node, the names by which the array knows the nodes, and multipath.cfg.
+// The SAN: each LUN with its paths on each node, the names by which the array knows the nodes, their NVMe connections, and multipath.cfg.
 
 import { useState } from "preact/hooks";
-import { fill, type Item } from "../api";
+import { ask, fill, type Item } from "../api";
 import { bytes } from "../numbers";
-import { useLoad } from "../parts/load";
+import { actionColumn } from "../parts/actions";
+import { Failure } from "../parts/dialog";
+import { useLoad, useResult } from "../parts/load";
+import { isOlderNode } from "../parts/preview";
 import { Register } from "../parts/register";
 import { State } from "../parts/state";
 import { type Column, Table } from "../parts/table";
+import { sure } from "../parts/task";
+import { may } from "../rights";
+import { onlineNodes } from "../store";
 import { labelOf, t, word } from "../texts";
 
 type Paths = { state: string; "paths-active"?: number; "paths-total"?: number; "paths-expected"?: number };
@@ -73,6 +79,46 @@ const hostColumns: Column<[string, Host]>[] = [
 	{ head: t("hostNQN"), cell: ([, host]) => host["nvme-host-nqn"], width: 40 },
 ];
 
+type Controller = Item<"/nodes/*/san/nvmeof/controller"> & { node: string };
+
+async function controllersOn(node: string): Promise<Controller[]> {
+	const all = await ask<Controller[]>("GET", fill("/nodes/{node}/san/nvmeof/controller", { node })).catch((e) => (isOlderNode(e) ? [] : Promise.reject(e)));
+	return all.map((c) => ({ ...c, node }));
+}
+
+const controllerName = (c: Controller) => `${c.node}: ${c.controller}`;
+
+/** The kernel reuses the names of controllers, so the request also says where this one leads. */
+const disconnect = (c: Controller) =>
+	sure({
+		to: controllerName(c),
+		name: t("disconnect"),
+		text: `${t("sureDisconnect", c.node, c.subsysnqn ?? "", c.portal ?? "")} ${c["used-by-storage"] ? t("storageMayReconnect", c["used-by-storage"]) : ""}`,
+		call: ["DELETE", fill("/nodes/{node}/san/nvmeof/controller/{controller}", c), { subsysnqn: c.subsysnqn, portal: c.portal }],
+	});
+
+const controllerColumns: Column<Controller>[] = [
+	{ head: t("controller"), cell: controllerName },
+	{ head: labelOf("portal"), cell: (c) => c.portal },
+	{ head: labelOf("subsysnqn"), cell: (c) => c.subsysnqn, room: 2 },
+	{ head: t("state"), cell: (c) => word(c.state), room: 1 },
+	{ head: t("storage"), cell: (c) => c["used-by-storage"] ?? "–", room: 1 },
+	actionColumn(controllerName, (c) => [may("Sys.Modify") && { name: t("disconnect"), act: () => disconnect(c) }]),
+];
+
+/** The connections of the nodes to NVMe subsystems. They outlast the removal of their storage. */
+function Controllers() {
+	const nodes = onlineNodes();
+	const { data, failure } = useResult(async () => (await Promise.all(nodes.map(controllersOn))).flat(), nodes.join());
+	if (!data?.length) return <Failure of={failure} />;
+	return (
+		<section>
+			<h2>{t("nvmeConnections")}</h2>
+			<Table label={t("nvmeConnections")} rows={data} id={controllerName} columns={controllerColumns} />
+		</section>
+	);
+}
+
 export function SAN() {
 	const { data, failure } = useLoad<Status>("/cluster/san/status", {}, seconds);
 	const [opened, open] = useState<Row>();
@@ -102,6 +148,7 @@ export function SAN() {
 				/>
 			</section>
 			{opened && <PathsOn node={opened.node} wwid={opened.lun.wwid} />}
+			<Controllers />
 			{named.length > 0 && (
 				<section>
 					<h2>{t("namesOnSAN")}</h2>

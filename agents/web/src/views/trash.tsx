@@ -35,7 +35,7 @@ const restore = (e: Entry) =>
 		to: nameOf(e),
 		name: t("restore"),
 		text: restoreText(e),
-		obstacle: e.obstacle,
+		obstacle: e["vmid-taken"] ? t("vmidIsTakenSince", guestName(e.vmid)) : e.obstacle,
 		mild: !e.missing,
 		call: ["POST", pathOf(e), { entry: e.entry }],
 		done: () => {
