@@ -112,7 +112,7 @@ func (v *visitor) downloadsWithinTheForms() {
 // pullsAnImageWithinTheForm also runs commands in the container that it makes of the image.
 func (v *visitor) pullsAnImageWithinTheForm() {
 	images := registry.Start(v)
-	images.Push(registry.Busybox(v, oci.ImageConfig{Cmd: []string{"sleep", "inf"}, Env: []string{"PATH=/bin"}}, map[string]string{"version": "seven"}), "app:7")
+	images.Push(registry.Busybox(v, oci.ImageConfig{Cmd: []string{"sh", "-c", `printf "\033[1mversion %s\033[0m\n" $(cat /version); exec sleep inf`}, Env: []string{"PATH=/bin"}}, map[string]string{"version": "seven"}), "app:7")
 	v.onNode(1, "setsid "+registry.Script(v, "serve")+" 5000 "+images.Dir+" >/dev/null 2>&1 & echo $! >/run/etcpve/registry.pid")
 	defer v.onNode(1, "kill $(cat /run/etcpve/registry.pid)")
 	v.prints(1, "busybox wget -qO- http://127.0.0.1:5000/v2/", "{}")
@@ -122,7 +122,9 @@ func (v *visitor) pullsAnImageWithinTheForm() {
 	v.does("line=cat /version; exit 3", "Run", "?seven", "?[exit status 3]")
 	v.does("Write a file", "file=/note", "content=two\nlines\n", "Write a file", ".", "Read a file", "file=/note", "Read a file", "?two\nlines", "Close")
 	v.savesPictures("in-the-container")
-	v.onNode(1, "pveagent pct stop 112")
+	v.does("Stop", "Stop", ".", "Summary", "?Output of the program")
+	v.until(`all(".log")[0].textContent.startsWith("version seven\n")`)
+	v.savesPictures("output-of-a-container")
 }
 
 // writesNamesIntoFiles has the agents create guests from files alone, and saves those files again.
