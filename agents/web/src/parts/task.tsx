@@ -2,7 +2,7 @@
 
 import type { ComponentChildren } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
-import { ask, at, explain, fill, type Item, type Path, type Refusal, refusal, type Takes, type Verb } from "../api";
+import { ask, at, explain, fill, type Item, type Path, plainly, type Refusal, refusal, type Takes, type Verb } from "../api";
 import { coalesce } from "../coalesce";
 import { reload } from "../live";
 import { moment } from "../numbers";
@@ -106,7 +106,7 @@ async function readStatus(node: string, upid: string): Promise<Status> {
 	const status = await ask<Status>("GET", `${path}/status`);
 	if (status.exitstatus !== jobErrors) return status;
 	const log = await ask<{ t: string }[]>("GET", `${path}/log`, { limit: chunk }).catch(() => []);
-	const reasons = log.flatMap((line) => /ERROR: (Backup of VM .*)/.exec(line.t)?.[1] ?? []);
+	const reasons = log.flatMap((line) => /ERROR: (Backup of VM .*)/.exec(line.t)?.[1] ?? []).map(plainly);
 	const shown = reasons.length > 3 ? [...reasons.slice(0, 3), t("andMore", reasons.length - 3)] : reasons;
 	return { ...status, exitstatus: shown.join("; ") || wordedResult(jobErrors) };
 }

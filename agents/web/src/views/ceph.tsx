@@ -134,11 +134,15 @@ function Health({ health }: Status) {
 					<summary>
 						<span class={`state ${muted ? "" : severityColours[severity]}`}>{muted ? `${summary.message} (${t("silenced")})` : summary.message}</span>
 					</summary>
-					<Output text={[name, ...detail.map((line) => line.message)].join("\n")} />
-					<Buttons
-						of={[isRoot() && isAboutOldKeys(name) && { name: taskName("cephrotatekeys"), act: rotateKeys }, may("Sys.Modify") && muting(name, !muted)]}
-						about={name}
-					/>
+					<div class="stack">
+						<Output text={[name, ...detail.map((line) => line.message)].join("\n")} />
+						<div class="bar">
+							<Buttons
+								of={[isRoot() && isAboutOldKeys(name) && { name: taskName("cephrotatekeys"), act: rotateKeys }, may("Sys.Modify") && muting(name, !muted)]}
+								about={name}
+							/>
+						</div>
+					</div>
 				</details>
 			))}
 		</section>

@@ -202,6 +202,9 @@ const watchdogStates: Record<string, Text> = {
 	stopped: "watchdogIdle",
 };
 
+/** The manager's reasons for a guest's place, without the state and the node, which have columns of their own. */
+const withoutState = (reasons = "") => reasons.replace(/;?\s*not [^:;]+: it runs on \S+ already/g, "").replace(/^\w+ on [\w.-]+(; |$)/, "");
+
 export function HA() {
 	const reasons = usePlacement();
 	const { data, failure } = useLoad<Typed[]>("/cluster/ha/status/current", {}, 5);
@@ -263,7 +266,7 @@ export function HA() {
 					status: (r) => <State of={stateOfService(r)} />,
 					node: (r) => service(r)?.node,
 					state: (r) => valueName("ha.state", textOf(r.state ?? "started").replace("enabled", "started")),
-					why: (r) => reasons[textOf(r.sid)]?.replace(/;?\s*not [^:;]+: it runs on \S+ already/g, ""),
+					why: (r) => withoutState(reasons[textOf(r.sid)]),
 				}}
 				form={{ ...resourceForm, labels: { state: t("requestedState"), why: t("whyThere") } }}
 			/>

@@ -47,6 +47,7 @@ function JobFields({ values, before, set, vmid }: Editor & { vmid?: number }) {
 				<Setting name="guest" rule={{}} required choices={guestChoices()} set={(guest) => set({ guest, id: freeID(guest), target: "" })} />
 			)}
 			<Setting name="target" help="" choices={nodes.map((n) => choice(n.node))} set={(target) => set({ target, id: values.id ?? freeID(vmid) })} />
+			{obstacle && !before.id && <Obstacle>{t("jobWouldFail", obstacle)}</Obstacle>}
 			{(isSync || modes.includes("sync")) && (
 				<Setting
 					name="mode"
@@ -64,7 +65,6 @@ function JobFields({ values, before, set, vmid }: Editor & { vmid?: number }) {
 			{!isSync && <Setting name="keep" label={t("olderStates")} />}
 			<Setting name="target-storage" choices={storagesFor(resources, { node: values.target }).filter((s) => storages.includes(s.value))} />
 			<Settings names="max-age verify-days skip-freeze-fs rate comment disable" />
-			{obstacle && !before.id && <Obstacle>{t("jobWouldFail", obstacle)}</Obstacle>}
 		</Part>
 	);
 }
