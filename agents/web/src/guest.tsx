@@ -2,9 +2,7 @@
 
 import { useState } from "preact/hooks";
 import { ask, explain, fill, type Item, Refusal, type Result, type Values } from "./api";
-import { backUp, withoutPruning } from "./guest-backup";
 import { configure, guestForm, readConfig } from "./guest-form";
-import { destroy, destroyAll, discard } from "./guest-removal";
 import type { Offers } from "./parts/actions";
 import { many } from "./parts/bulk";
 import { choice, FormSubject, listOf, storagesFor } from "./parts/choices";
@@ -22,6 +20,10 @@ import { isRoot, may } from "./rights";
 import { go, openWindow, routeOf } from "./router";
 import { diskContent, guestPath, isUp, nameOf, namesOf, onlineNodes, type Resource, serviceID, snapshot } from "./store";
 import { labelOf, type Text, t } from "./texts";
+
+// These dialogs are kept out of the first script.
+const backups = () => import("./guest-backup");
+const removal = () => import("./guest-removal");
 
 type Power = {
 	name: Text;
@@ -261,7 +263,7 @@ export function otherOffers(g: Resource, hasSnapshots = true): Offers {
 	return [
 		...powerOffers([g], false),
 		offer("take", "VM.Snapshot", takeSnapshot, !!g.template || !hasSnapshots),
-		offer("backUp", "VM.Backup", backUp),
+		offer("backUp", "VM.Backup", async () => (await backups()).backUp(g)),
 		offer("clone", "VM.Clone", clone),
 		offer("migrate", "VM.Migrate", migrate, onlineNodes().length < 2),
 		offer("migrateAway", "VM.Migrate", migrateAway),
@@ -270,7 +272,9 @@ export function otherOffers(g: Resource, hasSnapshots = true): Offers {
 		!!g.lock && !lastingLocks.includes(g.lock) && isRoot() && offer("unlock", "", unlock),
 		offer("renumber", "VM.Allocate", renumber, isUp(g)),
 		offer("toTemplate", "VM.Allocate", makeTemplate, isUp(g) || !!g.template),
-		g.stranded ? may("VM.Allocate", g) && { name: t("remove"), act: () => discard(g) } : offer("remove", "VM.Allocate", destroy, isUp(g)),
+		g.stranded
+			? may("VM.Allocate", g) && { name: t("remove"), act: async () => (await removal()).discard(g) }
+			: offer("remove", "VM.Allocate", async () => (await removal()).destroy(g), isUp(g)),
 	];
 }
 
@@ -313,8 +317,10 @@ const bulks: Bulk[] = [
 		needs: "VM.Backup",
 		field: "storage",
 		format: "pve-storage-id",
-		act: async (g, storage) =>
-			ask("POST", fill("/nodes/{node}/vzdump", g), { vmid: g.vmid, storage, mode: "snapshot", compress: "zstd", ...(await withoutPruning(storage)) }),
+		act: async (g, storage) => {
+			const retention = await (await backups()).withoutPruning(storage);
+			return ask("POST", fill("/nodes/{node}/vzdump", g), { vmid: g.vmid, storage, mode: "snapshot", compress: "zstd", ...retention });
+		},
 	},
 	{
 		name: "addTag",
@@ -335,7 +341,7 @@ const bulks: Bulk[] = [
 export const bulkOffers = (guests: Resource[]): Offers => [
 	...powerOffers(guests, false),
 	...bulks.map((bulk) => may(bulk.needs) && { name: t(bulk.name), act: () => show((close) => <BulkDialog bulk={bulk} guests={guests} close={close} />) }),
-	may("VM.Allocate") && { name: t("remove"), off: !guests.some((g) => g.status === "stopped"), act: () => destroyAll(guests) },
+	may("VM.Allocate") && { name: t("remove"), off: !guests.some((g) => g.status === "stopped"), act: async () => (await removal()).destroyAll(guests) },
 ];
 
 function BulkDialog({ bulk, guests, close }: { bulk: Bulk; guests: Resource[]; close: () => void }) {

@@ -8,7 +8,6 @@ import type { Resource } from "./store";
 import type { Text } from "./texts";
 import { GuestHead, GuestSummary } from "./views/guest-summary";
 import { Guests, GuestsOf } from "./views/guests";
-import { NodeHead, NodeSummary, Nodes } from "./views/nodes";
 import { ClusterTasks, TasksOf } from "./views/tasks";
 
 // All other views are fetched when they are opened.
@@ -17,6 +16,7 @@ const cluster = () => import("./views/cluster");
 const consoles = () => import("./views/console");
 const file = () => import("./views/file");
 const firewall = () => import("./views/firewall");
+const nodes = () => import("./views/nodes");
 const permissions = () => import("./views/permissions");
 const pools = () => import("./views/pools");
 const replication = () => import("./views/replication");
@@ -37,7 +37,7 @@ export const menu: { group: Text; places: Place[] }[] = [
 		places: [
 			{ name: "cluster", show: lazy(cluster, "Cluster"), needs: "Sys.Audit" },
 			home,
-			{ name: "nodes", show: Nodes, needs: "Sys.Audit" },
+			{ name: "nodes", show: lazy(nodes, "Nodes"), needs: "Sys.Audit" },
 			{ name: "storages", show: lazy(storages, "Storages"), needs: "Datastore" },
 			{ name: "ceph", show: lazy(() => import("./views/ceph"), "Ceph"), needs: "Sys.Audit", sections: ["osds", "cephFS"] },
 			{ name: "san", show: lazy(() => import("./views/san"), "SAN"), needs: "Sys.Audit", sections: ["luns", "multipathEntries"] },
@@ -141,9 +141,9 @@ export const kinds: Record<string, Kind> = {
 	},
 	node: {
 		names: 1,
-		head: NodeHead,
+		head: lazy(nodes, "NodeHead"),
 		views: [
-			{ name: "summary", show: NodeSummary, needs: "Sys.Audit" },
+			{ name: "summary", show: lazy(nodes, "NodeSummary"), needs: "Sys.Audit" },
 			{ name: "guests", show: GuestsOf, anywhere: true },
 			{ name: "console", show: lazy(consoles, "NodeConsole"), needs: "Sys.Console" },
 			{ name: "network", show: lazy(() => import("./views/node-network"), "NodeNetwork"), needs: "Sys.Audit" },

@@ -6,7 +6,7 @@ import { bytes, span } from "../numbers";
 import { Buttons, MenuButton } from "../parts/actions";
 import { Description } from "../parts/description";
 import { Facts } from "../parts/facts";
-import { Graphs } from "../parts/graph";
+import { lazy } from "../parts/lazy";
 import { useLoad } from "../parts/load";
 import { Heading, haState, Meter } from "../parts/state";
 import { Complaints, configFile, usePlacement, useStatus } from "../parts/status";
@@ -14,6 +14,8 @@ import { may } from "../rights";
 import { guestMethod, guestPath, isUp, type Resource, serviceID } from "../store";
 import { t, word } from "../texts";
 import { ImageCard, OutputCard } from "./guest-image";
+
+const Graphs = lazy(() => import("../parts/graph"), "Graphs");
 
 export function GuestHead({ of: g }: { of: Resource }) {
 	const cloning = !!g.template && !g.unreachable && may("VM.Clone", g) && { name: t("clone"), main: true, act: () => clone(g) };
