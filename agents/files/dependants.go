@@ -9,6 +9,8 @@ import (
 	"etcpve/cfs/format"
 	"etcpve/cfs/format/rules/refs"
 	"etcpve/cfs/format/schema"
+	"etcpve/cfs/format/section"
+	"etcpve/cfs/format/text"
 	"etcpve/cfs/format/view"
 	"etcpve/cfs/layout"
 )
@@ -61,8 +63,8 @@ func (d domain) dependants(_ context.Context, c *method.Call) (any, error) {
 // describeEffect adds the kind of the entry that has a reference, and what the removal of the reference's object does to
 // that entry: it "breaks", "shrinks" or "goes" too, or it "refuses" the removal.
 func describeEffect(record method.Record, r format.Reference, content string) {
-	ownerIn := func(text string) format.Kind {
-		defined := format.Scan(r.File, text).Defines
+	ownerIn := func(version string) format.Kind {
+		defined := format.Scan(r.File, version).Defines
 		if i := slices.IndexFunc(defined, func(d format.Definition) bool { return d.ID == r.Owner }); i >= 0 {
 			return defined[i].Kind
 		}
@@ -70,6 +72,11 @@ func describeEffect(record method.Record, r format.Reference, content string) {
 	}
 	kind := ownerIn(content)
 	record.Put("owner-kind", string(kind))
+	if kind == format.Job { // people know a backup job by its comment
+		job, _ := section.ParseDocument(content, "").Section(r.Owner)
+		comment, _ := job.Get("comment")
+		record.Put("owner-comment", text.Decode(comment))
+	}
 	switch r.OnDelete {
 	case format.Warn:
 	case format.Refuse:

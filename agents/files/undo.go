@@ -45,14 +45,14 @@ func (d domain) revert(ctx context.Context, c *method.Call) (any, error) {
 	if err != nil {
 		return nil, refused(fmt.Errorf("cannot undo change %d: %w", a.ID, err))
 	}
-	lost, err := d.lostSecrets(changes)
+	warnings, err := d.warnOfSecrets(changes)
 	if err != nil {
 		return nil, err
 	}
 	outcome, err := d.commit(ctx, c, changes, cmp.Or(c.Values["message"], fmt.Sprint("Undo change ", a.ID)), records...)
 	answer, _ := outcome.(method.Record)
-	if answer != nil && lost != nil {
-		answer["warnings"] = lost
+	if answer != nil && warnings != nil {
+		answer["warnings"] = warnings
 	}
 	if answer["committed"] == 1 {
 		if err := d.takeVolumesOutOfTrash(ctx, changes); err != nil {
@@ -77,8 +77,8 @@ func (r logReader) mayUndo(a *actions.Action) bool {
 	})
 }
 
-// lostSecrets returns a warning for each API token that some changes bring back without its secret.
-func (d domain) lostSecrets(changes []treesync.Change) (warnings []string, err error) {
+// warnOfSecrets names the API tokens that some changes bring back without their secret, and the users who return with their password.
+func (d domain) warnOfSecrets(changes []treesync.Change) (warnings []string, err error) {
 	i := slices.IndexFunc(changes, func(c treesync.Change) bool { return c.Path == user.File })
 	if i < 0 {
 		return nil, nil
@@ -90,17 +90,25 @@ func (d domain) lostSecrets(changes []treesync.Change) (warnings []string, err e
 	if err := cmp.Or(e1, e2, e3, e4); err != nil {
 		return nil, err
 	}
-	isKept := map[string]bool{}
+	isKept := map[kept.Object]bool{} // the token's secret, or the user's password
 	for _, r := range records.List {
 		for _, s := range r.Secrets {
-			if s.File == user.TokenFile && !revocations.IsRevoked(s) {
-				isKept[s.Owner] = true
+			switch {
+			case revocations.IsRevoked(s):
+			case s.File == user.TokenFile:
+				isKept[kept.Token.Named(s.Owner)] = true
+			case s.File == user.ShadowFile:
+				isKept[kept.User.Named(s.User())] = true
 			}
 		}
 	}
 	now, undone := kept.Defined(user.File, string(changes[i].Old)), kept.Defined(user.File, string(changes[i].New))
 	for _, o := range slices.Sorted(maps.Keys(undone)) {
-		if _, exists := now[o]; o.Type() == kept.Token && !exists && !isKept[o.Name()] {
+		switch _, exists := now[o]; {
+		case exists:
+		case o.Type() == kept.User && isKept[o]:
+			warnings = append(warnings, fmt.Sprintf("the user %s comes back with the former password", o.Name()))
+		case o.Type() == kept.Token && !isKept[o]:
 			warnings = append(warnings, fmt.Sprintf("the token %s comes back without its secret, which was revoked; generate a new one", o.Name()))
 		}
 	}

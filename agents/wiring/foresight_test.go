@@ -23,11 +23,11 @@ func TestDependantsAreWhatARemovalTakesAlongOrBreaks(t *testing.T) {
 	d.write("storage.cfg", "dir: safe\n\tpath /safe\n\tcontent backup,iso\n")
 	d.write(example, "ide2: safe:iso/a.iso,media=cdrom\n")
 	d.write("nodes/n1/qemu-server/101.conf", "memory: 16\n")
-	d.write("jobs.cfg", "vzdump: nightly\n\tschedule 21:00\n\tall 1\n\tstorage safe\n")
+	d.write("jobs.cfg", "vzdump: nightly\n\tcomment All guests\n\tschedule 21:00\n\tall 1\n\tstorage safe\n")
 	d.people.Put("ha/resources.cfg", "vm: 100\n\nvm: 101\n")
 	d.write("ha/rules.cfg", "node-affinity: alone\n\tresources vm:100\n\tnodes n1\n")
 	const list = "GET /etcpve/dependants"
-	d.wantAnswer(`{"effect":"breaks","file":"jobs.cfg","key":"storage","owner":"nightly","owner-kind":"job"}`, resttest.Root, list, "kind", "storage", "id", "safe")
+	d.wantAnswer(`{"effect":"breaks","file":"jobs.cfg","key":"storage","owner":"nightly","owner-comment":"All guests","owner-kind":"job"}`, resttest.Root, list, "kind", "storage", "id", "safe")
 	d.wantAnswer(`{"data":[{"effect":"breaks","file":"`+example+`","key":"ide2","vmid":100}]}`, resttest.Ann, list, "kind", "storage", "id", "safe")
 	d.wantAnswer(`"effect":"goes","file":"ha/rules.cfg"`, resttest.Root, list, "kind", "ha-resource", "id", "100")
 	d.write("ha/rules.cfg", "node-affinity: both\n\tresources vm:100,vm:101\n\tnodes n1\n")
@@ -128,6 +128,16 @@ func TestAnUndoSaysThatATokenStaysWithoutItsSecret(t *testing.T) {
 	d.succeed(root, "DELETE /access/users/ann@pve/token/ci")
 	undo, _ = d.lastChange(root)
 	d.wantAnswer("the token ann@pve!ci comes back without its secret", root, undo, "dry-run", "1")
+}
+
+func TestAnUndoSaysThatAUserReturnsWithThePassword(t *testing.T) {
+	d := newDesk(t)
+	root := d.administrator()
+	d.succeed(root, "POST /access/users", "userid", "joe@pve", "password", "open-sesame")
+	d.succeed(root, "DELETE /access/users/joe@pve")
+	undo, _ := d.lastChange(root)
+	d.wantAnswer("the user joe@pve comes back with the former password", root, undo)
+	d.await("the return of the password", func() bool { return strings.Contains(d.people.Read("priv/shadow.cfg"), "joe") })
 }
 
 func TestWhatCanNeverWorkIsRefusedAtItsField(t *testing.T) {

@@ -206,6 +206,7 @@ func TestUndoRevertsOneChange(t *testing.T) {
 		"an IP set that has grown":  {path: fw, before: "[IPSET a]\n", after: "[IPSET a]\n[IPSET b]\n", now: "[IPSET a]\n[IPSET b]\n10.0.0.1\n", refusal: "changed again"},
 		"a later snapshot stays":    {path: vm, before: "memory: 16\n", after: "memory: 32\n", now: snapped, want: strings.Replace(snapped, "32", "16", 1)},
 		"no lock comes back":        {path: vm, before: "lock: backup\nmemory: 16\n", after: "lock: backup\nmemory: 32\n", now: "cores: 2\nmemory: 32\n", want: "cores: 2\nmemory: 16\n"},
+		"a later template":          {path: vm, before: gone, after: disk, now: "scsi0: local:100/base-100-disk-0.raw,size=1G\ntemplate: 1\n", refusal: "linked clones"},
 		"a locked guest":            {path: vm, before: "memory: 16\n", after: "memory: 32\n", now: "lock: backup\nmemory: 32\n", refusal: "locked"},
 		"the same key":              {path: vm, before: "memory: 16\n", after: "memory: 32\n", now: "memory: 64\n", refusal: "changed again"},
 		"a new password":            {path: vm, before: "memory: 16\n", after: "cipassword: $5$x\nmemory: 16\n", now: "cipassword: $5$x\nmemory: 32\n", want: "memory: 32\n"},

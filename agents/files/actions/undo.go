@@ -231,8 +231,11 @@ func parse(g layout.Guest, content []byte) *guest.Config {
 // addGuest checks that the change of a guest can be undone, and notes it.
 func (u *undoing) addGuest(f File, before, after []byte) error {
 	g, _ := layout.GuestOf(f.Path)
-	if was, _ := layout.GuestOf(cmp.Or(f.From, f.Path)); was.VMID != g.VMID || was.Kind != g.Kind {
+	switch was, wasGuest := layout.GuestOf(cmp.Or(f.From, f.Path)); {
+	case !wasGuest || was.Kind != g.Kind:
 		return &UndoError{Path: f.Path, Reason: "rename the file back to " + f.From + " instead"}
+	case was.VMID != g.VMID:
+		return &UndoError{Path: f.Path, Reason: fmt.Sprintf("change the guest's VMID back to %d instead", was.VMID)}
 	}
 	at, exists, err := u.tree.Locate(g.VMID)
 	switch {
@@ -262,6 +265,8 @@ func (u *undoing) addGuest(f File, before, after []byte) error {
 		return &UndoError{at.Path(), fmt.Sprintf("the guest is locked (%s)", now.Main.Get("lock")), true}
 	case before == nil && len(now.Snapshots) > 0:
 		return &UndoError{at.Path(), "the guest has snapshots, which would be lost with it; delete them first, or destroy the guest", true}
+	case before == nil && now.Main.Bool(g.Kind, "template") && len(trash.OwnVolumes(now)) > 0:
+		return &UndoError{at.Path(), "the guest is a template, whose disks linked clones may need; destroy it instead, which checks that", true}
 	case before == nil && isActive:
 		return &UndoError{at.Path(), "the guest would keep running without its configuration; stop it first", true}
 	case before == nil:
