@@ -24,8 +24,11 @@ export async function withoutPruning(storage: string): Promise<Values> {
 
 export async function backUp(g: Resource) {
 	const storages = storagesFor(snapshot().resources ?? [], { node: g.node, content: "backup" });
-	// The node's defaults are not for every user to see.
-	const usual = await ask<Typed>("GET", at`/nodes/${g.node}/vzdump/defaults`).catch((): Typed => ({}));
+	const defaultsFor = (storage?: string) => ask<Typed>("GET", at`/nodes/${g.node}/vzdump/defaults`, { storage });
+	// A user may lack the right to see the node's default storage, or any.
+	const usual = await defaultsFor()
+		.catch(() => defaultsFor(storages[0]?.value))
+		.catch((): Typed => ({}));
 	const storage = (storages.find((s) => s.value === usual.storage) ?? storages[0])?.value ?? "";
 	const keeping = new Map(await Promise.all(storages.map(async (s) => [s.value, await withoutPruning(s.value)] as const)));
 	await openForm({

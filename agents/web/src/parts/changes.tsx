@@ -5,7 +5,7 @@ import { ask, explain, type Result, type Values } from "../api";
 import { moment } from "../numbers";
 import { link } from "../router";
 import { snapshot } from "../store";
-import { t, taskName, valueName } from "../texts";
+import { type Text, t, taskName, valueName } from "../texts";
 import { Buttons } from "./actions";
 import { authorOf, ListWarning } from "./author";
 import { Command, command } from "./command";
@@ -52,6 +52,7 @@ export function FileChange({ of: f, named = true }: { of: ChangedFile; named?: b
 					<small>{[name !== f.path && f.path, f.change !== "modified" && valueName("change", f.change), f.from].filter(Boolean).join(" · ")}</small>
 				</p>
 			)}
+			{f.diff === "" && f.change === "modified" && <p class="quiet">{t("onlySecretChanges")}</p>}
 			{lines.length > 0 && <Diff lines={whole ? lines : lines.slice(0, shortDiff)} />}
 			{!whole && lines.length > shortDiff && (
 				<button type="button" class="plain" onClick={() => setWhole(true)}>
@@ -63,7 +64,7 @@ export function FileChange({ of: f, named = true }: { of: ChangedFile; named?: b
 }
 
 /** What the agents of all nodes would do. */
-export function PlanOf({ plan }: { plan?: Plan }) {
+export function PlanOf({ plan, none = "onlyFilesChange" }: { plan?: Plan; none?: Text }) {
 	const remarks = (all: Remark[] = [], look: string, about: string) =>
 		all.map((r) => (
 			<p class={look} key={`${r.node}${r.key}${r.text}`}>
@@ -73,7 +74,7 @@ export function PlanOf({ plan }: { plan?: Plan }) {
 	return (
 		<div class="plan">
 			<h3>{t("plan")}</h3>
-			{Object.values(plan ?? {}).every((list) => list.length === 0) && <p class="quiet">{t("nothingToDo")}</p>}
+			{Object.values(plan ?? {}).every((list) => list.length === 0) && <p class="quiet">{t(none)}</p>}
 			{plan?.steps.map((s) => (
 				<p key={`${s.node}${s.object}${s.text}`} class={`state ${s.destroys ? "bad" : s.interrupts ? "warn" : "good"}`}>
 					{`${s.node}: ${s.object}: ${s.text}`} <b>{s.destroys ? t("destroysData") : s.interrupts && t("interruptsGuest")}</b>

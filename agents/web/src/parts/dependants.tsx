@@ -18,7 +18,7 @@ const entriesOf: Record<string, Text> = { "user.cfg": "permission", "notificatio
 function nameOf(d: Dependant): string {
 	if (d.vmid) return guestName(d.vmid);
 	const noun = d["owner-kind"] ? valueName("kind", d["owner-kind"]) : word(entriesOf[d.file ?? ""] ?? d.file);
-	return [noun, d.owner].filter(Boolean).join(" ");
+	return [noun, d["owner-comment"] ?? d.owner].filter(Boolean).join(" ");
 }
 
 /** The sentences for the dialog that removes an object. */

@@ -28,7 +28,7 @@ export type RegisterProps = {
 	name: Text;
 	/** What one of them is called, and what its removal does; {0} in that text is its name. */
 	noun?: Text;
-	removal?: Text;
+	removal?: Text | ((row: Row) => Text);
 	/** The name of one, if that is not its ID. */
 	describe?: (row: Row) => string;
 	/** The path of the list as the table of methods has it, the names in it, and the query. */
@@ -144,7 +144,7 @@ export function Register(props: RegisterProps) {
 		sure({
 			to: title(row),
 			name: t("remove"),
-			text: t(props.removal ?? "sureRemoveEntry", describe(row)),
+			text: t(typeof props.removal === "function" ? props.removal(row) : (props.removal ?? "sureRemoveEntry"), describe(row)),
 			consequences: props.removed && (await consequencesOf(props.removed(row))),
 			call: ["DELETE", fill(item, names(row)), id === "pos" ? { digest: textOf(row.digest) || undefined } : {}],
 		});

@@ -193,7 +193,8 @@ function One({ note }: { note: Note }) {
 	}, [ended, failed]);
 	return (
 		<div class={`note ${failed ? "bad" : ended ? "good" : ""}`}>
-			<span>
+			{/* The log has the rest of a long text. */}
+			<span class={note.upid && "clamped"}>
 				{note.text}
 				{note.upid && ` – ${!ended ? t("isRunning") : failed ? status?.exitstatus : successText(status)}`}
 				{note.upid && !ended && <Progress node={note.node ?? ""} upid={note.upid} />}

@@ -10,6 +10,7 @@ const wordings = [
 	[/value must have a maximum value of (\S+)/, "atMostValue"],
 	[/value '.*' does not have a value in the enumeration '(.*)'/, "oneOfThese"],
 	[/there are \d+ backups and prune-backups allows (\d+), but remove=0 .*/, "backupLimitReached"],
+	[/.*cluster not ready - no quorum\?/, "noQuorumToSave"],
 	[/value does not match the regex pattern/, "notAllowedHere"],
 	[/property is missing and it is not optional/, "valueNeeded"],
 	[/missing property - '(.*)' requires this property/, "neededFor"],

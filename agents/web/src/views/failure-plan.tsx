@@ -16,7 +16,7 @@ export function FailurePlan() {
 		<>
 			<Field name="node" rule={{}} help={t("failurePlanHelp")} choices={{ node: onlineNodes().map((name) => choice(name)) }} value={node} set={setNode} />
 			<Failure of={failure} />
-			{data && <PlanOf plan={data} />}
+			{data && <PlanOf plan={data} none="nothingIsAffected" />}
 		</>
 	);
 }

@@ -152,7 +152,13 @@ export function GuestBackups({ of: g }: { of: Resource }) {
 	const resources = useStore((s) => s.resources) ?? [];
 	const changes = useStore((s) => s.changes);
 	const storages = resources.filter((s) => s.type === "storage").map((s) => [s.id, s.unreachable]);
-	const { data, failure } = useResult(() => allBackups(resources, g), `${changes} ${g.node} ${storages}`);
+	// A node that has just failed answers late, which must not hold up the backups that the guest's node can read.
+	const isNear = (s: Resource) => !!s.shared || s.node === g.node;
+	const useBackups = (among: Resource[]) => useResult(() => allBackups(among, g), `${changes} ${g.node} ${storages}`);
+	const [near, far] = [useBackups(resources.filter(isNear)), useBackups(resources.filter((s) => !isNear(s)))];
+	const backups = [near, far].flatMap(({ data }) => data?.backups ?? []);
+	const missed = [near, far].flatMap(({ data }) => data?.missed ?? []);
+	const isComplete = !!near.data && !!far.data;
 	const canBackUp = !g.unreachable && storagesFor(resources, { node: g.node, content: "backup" }).length > 0;
 	const columns: Column<Backup>[] = [
 		{
@@ -175,15 +181,16 @@ export function GuestBackups({ of: g }: { of: Resource }) {
 	];
 	return (
 		<Section name="backups" offers={[{ name: t("backUp"), main: true, off: !canBackUp, act: () => backUp(g) }]}>
-			{!!data?.missed.length && <p class="alert warn">{t("backupsNotListed", data.missed.join(", "))}</p>}
+			{missed.length > 0 && <p class="alert warn">{t("backupsNotListed", missed.join(", "))}</p>}
 			<Table
 				label={t("backups")}
-				rows={data?.backups}
-				failure={failure}
+				rows={isComplete || backups.length > 0 ? backups : undefined}
+				failure={near.failure ?? far.failure}
 				columns={columns}
 				id={(b) => `${b.node} ${b.volid}`}
 				none={canBackUp || g.unreachable ? undefined : t("noBackupStorage")}
 			/>
+			{!isComplete && backups.length > 0 && <p class="quiet">{t("loading")}</p>}
 		</Section>
 	);
 }

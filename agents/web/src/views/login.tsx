@@ -225,6 +225,9 @@ function SecondFactor({ half, back }: { half: Session; back: () => void }) {
 	const [code, setCode] = useState("");
 	const { busy, failure, attempt } = useAttempt();
 	const byKey = kind === "webauthn";
+	// A page gets only one autofocus, which the login has had.
+	const codeField = useRef<HTMLInputElement>(null);
+	useLayoutEffect(() => codeField.current?.focus(), [kind]);
 	const enter = async () => {
 		const said = byKey ? await answer(challenge.webauthn) : code.replace(/\s/g, "");
 		admit(await session.begin({ username: half.username, "tfa-challenge": half.ticket, password: `${kind}:${said}` }));
@@ -251,7 +254,7 @@ function SecondFactor({ half, back }: { half: Session; back: () => void }) {
 			{!byKey && (
 				<label class="field">
 					{t("code")}
-					<input name="code" autocomplete="one-time-code" autofocus required value={code} onInput={(e) => setCode(e.currentTarget.value)} />
+					<input name="code" ref={codeField} autocomplete="one-time-code" required value={code} onInput={(e) => setCode(e.currentTarget.value)} />
 				</label>
 			)}
 			<Refused of={failure} why="wrongCode" />

@@ -17,7 +17,7 @@ import { Sections } from "../parts/sections";
 import { useStatus } from "../parts/status";
 import { run, sure } from "../parts/task";
 import { aclPath, isRoot, may } from "../rights";
-import { forget, type Resource, tell } from "../store";
+import { forget, type Resource, snapshot, tell } from "../store";
 import { labelOf, type Text, t, valueName, word } from "../texts";
 import { GrantFields, RealmFields, UserFields } from "./access-forms";
 
@@ -152,6 +152,9 @@ const AllTokens = () => (
 	/>
 );
 
+/** A user who may not grant roles could give a token with separate privileges few or none. */
+const withOwnRights = { begin: { privsep: "0" }, text: t("tokenWithOwnRights") };
+
 export function Tokens({ userid }: { userid: string }) {
 	const list = "/access/users/{userid}/token";
 	const reveal = (made: unknown) => showText(t("tokens"), `${(made as Row)["full-tokenid"]}=${(made as Row).value}`, t("keepSecret"));
@@ -176,7 +179,7 @@ export function Tokens({ userid }: { userid: string }) {
 			cells={{ tokenid: name, "last-used": lastUse }}
 			actions={(token) => [isOn(token.privsep ?? 1) && { name: t("permissions"), act: () => showPanel(idOf(token), <Grants holder={idOf(token)} />) }]}
 			fields={keys}
-			add={{ method: `POST ${list}/{tokenid}`, done: reveal }}
+			add={{ method: `POST ${list}/{tokenid}`, done: reveal, ...(!may("Permissions.Modify") && withOwnRights) }}
 			edit={{ fields: [...keys, "regenerate"], done: (answer) => (answer as Row).value && reveal(answer) }}
 		/>
 	);
@@ -221,7 +224,7 @@ function Users() {
 		<Register
 			name="users"
 			noun="user"
-			removal="sureRemoveUser"
+			removal={(u) => (u.userid === snapshot().session?.username ? "sureRemoveOwnUser" : "sureRemoveUser")}
 			at="/access/users"
 			query={{ full: 1 }}
 			file="user.cfg"

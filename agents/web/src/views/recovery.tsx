@@ -5,7 +5,7 @@ import { span } from "../numbers";
 import { Buttons } from "../parts/actions";
 import { choice } from "../parts/choices";
 import { textOf } from "../parts/codec";
-import { Dialog, show } from "../parts/dialog";
+import { Dialog, show, showPanel } from "../parts/dialog";
 import { isOn } from "../parts/field";
 import { type Form, openForm } from "../parts/form";
 import { useLoad } from "../parts/load";
@@ -149,4 +149,7 @@ function Ways({ of: g, close }: { of: Resource; close: () => void }) {
 	);
 }
 
-export const showRecovery = (g: Resource) => show((close) => <Ways of={g} close={close} />);
+export function showRecovery(g: Resource) {
+	if (may("Sys.Console")) show((close) => <Ways of={g} close={close} />);
+	else showPanel(`${nameOf(g)}: ${t("recover")}`, <p>{t("recoveryIsForAdministrators", g.node)}</p>);
+}

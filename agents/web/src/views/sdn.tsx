@@ -1,12 +1,13 @@
 // The software-defined network: zones, VNets and subnets, whose changes wait and are applied together; and the addresses in them.
 
+import { useLayoutEffect } from "preact/hooks";
 import { ask, at, fill, type Names } from "../api";
 import { Buttons } from "../parts/actions";
 import { choice, named } from "../parts/choices";
 import { textOf } from "../parts/codec";
 import { Ticks } from "../parts/controls";
 import { showPanel } from "../parts/dialog";
-import { type Editor, openForm, Part, Setting, Settings, type Typed } from "../parts/form";
+import { type Editor, openForm, Part, Setting, Settings, type Typed, useEditor } from "../parts/form";
 import { once, useLoad, useResult } from "../parts/load";
 import { Register, type RegisterProps, type Row, Sheet } from "../parts/register";
 import { Sections } from "../parts/sections";
@@ -87,6 +88,9 @@ const Staged = ({ observed, ...props }: RegisterProps & { observed?: Observed })
 /** A parameter that names an object of a list. */
 function Reference({ name, list, id = name, type, help = "" }: { name: string; list: string; id?: string; type?: string; help?: string }) {
 	const all = useLoad<Typed[]>(base + list, {}, once).data;
+	const editor = useEditor();
+	// A new VNet needs a zone, and most clusters have one.
+	useLayoutEffect(() => void (name === "zone" && all?.length === 1 && !editor.values.zone && editor.set({ zone: all[0]?.zone ?? "" })), [!all]);
 	return (
 		<Setting
 			name={name}
