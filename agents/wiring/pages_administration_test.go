@@ -20,6 +20,7 @@ func TestAdministrationInTheBrowser(t *testing.T) {
 	v.enterAsRoot()
 	v.part("profiles", (*visitor).sharesAProfile)
 	v.part("git", (*visitor).setsUpGit)
+	v.part("differences", (*visitor).findsALostVolume)
 	v.part("trash", (*visitor).turnsTheTrashOn)
 	v.part("addresses", (*visitor).changesAnAddress)
 	v.part("second factor", (*visitor).disablesASecondFactor)
@@ -60,6 +61,15 @@ func (v *visitor) setsUpGit() {
 	if got := v.read("gitops.cfg") + v.read("priv/gitops/token"); got != "" || v.read(file) == "" {
 		v.Errorf("got the settings and the token %q, want none of them, and the VM kept", got)
 	}
+}
+
+func (v *visitor) findsALostVolume() {
+	v.onNode(1, "pveagent qm create 115 --scsi0 local:0.001 && rm $(pveagent pvesm path local:115/vm-115-disk-0.raw)")
+	v.does("#/git", "Drift: Compare guests with the nodes")
+	v.until(`all("dialog td").some((cell) => cell.textContent.includes("vm-115-disk-0"))`)
+	v.savesPictures("differences")
+	v.press("Close")
+	v.onNode(1, "pveagent qm destroy 115")
 }
 
 func (v *visitor) turnsTheTrashOn() {

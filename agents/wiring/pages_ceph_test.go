@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	browser "github.com/chromedp/chromedp"
+
 	"etcpve/fixtures/long"
 	"etcpve/fixtures/programs"
 )
@@ -22,6 +24,7 @@ func TestCephInTheBrowser(t *testing.T) {
 	mapper, err := filepath.Abs("../../fixtures/lab/testdata/loopmapper")
 	v.must(err)
 	t.Setenv("PATH", mapper+":"+os.Getenv("PATH"))
+	v.must(os.WriteFile(v.dir+"/apt-get", []byte("#!/bin/sh\necho the test installs nothing; exit 1\n"), 0o755))
 	v.visitLab(1)
 	v.enterAsRoot()
 	v.part("wizard", (*visitor).setsUpCeph)
@@ -30,6 +33,9 @@ func TestCephInTheBrowser(t *testing.T) {
 	}
 	v.part("pool for a guest", (*visitor).usesCephPool)
 	v.part("flag", (*visitor).setsCephFlag)
+	v.part("installation", (*visitor).findsCephInstalled)
+	v.part("old keys", (*visitor).offersNewCephKeys)
+	v.part("dead node", (*visitor).removesDeadCephNode)
 	v.part("OSD", (*visitor).takesOSDOut)
 	v.part("disk", (*visitor).replacesCephDisk)
 	v.part("CephFS", (*visitor).addsCephFS)
@@ -87,8 +93,36 @@ func (v *visitor) setsCephFlag() {
 	v.cephSays("osd dump", "flags .*noout")
 	v.does("#/cluster")
 	v.until(`all(".to-do li").some((item) => item.innerText.includes("noout") && !item.querySelector("a").click())`)
-	v.does("?Ceph has warnings", "?noout flag(s) set", "Flags", "noout: Disable", "Disable", ".", "#/ceph/summary", "?Ceph is healthy")
-	v.cephSays("health", "^HEALTH_OK")
+	v.does("?Ceph has warnings", "noout flag(s) set", "OSDMAP_FLAGS: Mute", "?Ceph is healthy", "?noout flag(s) set (silenced)")
+	v.cephSays("health", `^HEALTH_OK \(muted: OSDMAP_FLAGS`)
+	v.savesPictures("ceph-mute")
+	v.does("OSDMAP_FLAGS: Unmute", "?Ceph has warnings", "Flags", "noout: Disable", "Disable", ".", "#/ceph/summary", "?Ceph is healthy")
+	v.cephSays("health", "^HEALTH_OK\n")
+}
+
+func (v *visitor) findsCephInstalled() {
+	v.does("#/ceph/daemons", "Install Ceph", "node=n1", "Install", ".", "#/node/n1/tasks", "@Install Ceph", "?installed ", "?TASK OK", "Close")
+}
+
+// offersNewCephKeys shows the page a health check that only Ceph 19.2.6 and later have. The task then asks the real Ceph.
+func (v *visitor) offersNewCephKeys() {
+	v.alters("/cluster/ceph/status", `(s) => ({ ...s, health: { status: "HEALTH_ERR", checks: { AUTH_INSECURE_SERVICE_KEY_TYPE: { severity: "HEALTH_ERR", summary: { message: "old keys" } } } } })`)
+	v.does("#/ceph/summary", "old keys", "*: Rotate Ceph keys", "clients=1")
+	v.savesPictures("ceph-keys")
+	v.press("Start")
+	v.prints(1, "pveagent pvenode task list --typefilter cephrotatekeys --output-format json", `"status":"(OK|the monitors know only keys of the type aes)`)
+	v.do(browser.Reload())
+}
+
+// removesDeadCephNode removes a node that has left the cluster.
+func (v *visitor) removesDeadCephNode() {
+	before := v.read(cephFile)
+	defer v.write(cephFile, before)
+	v.write(cephFile, before+"\nnode: n9\n\tservices mgr\n")
+	v.does("#/ceph/daemons", "Remove a dead node", "name=\n", "name=n9", "proof=n9")
+	v.savesPictures("ceph-dead-node")
+	v.does("Remove", ".")
+	v.saved(cephFile, "node: n9\n\tservices none\n")
 }
 
 // takesOSDOut stops an OSD, is refused a second one, and brings the first one back.

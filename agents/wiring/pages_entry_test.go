@@ -54,6 +54,7 @@ func TestWaysIntoThePages(t *testing.T) {
 			code = v.code(secret, "30 seconds")
 		}
 		if code != "" {
+			v.until(`document.activeElement.name === "code"`)
 			v.set("code", code)
 		}
 		v.press("Log in")

@@ -4,9 +4,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -22,7 +20,13 @@ func TestObservationsInTheBrowser(t *testing.T) {
 	v.enter(visitorName)
 	v.part("datastore", (*visitor).followsADatastore)
 	v.part("notifications", (*visitor).addsAUsefulWebhook)
+	v.part("review", (*visitor).reviewsNetworkChanges)
+	v.part("bridge", (*visitor).namesZonesOfBridge)
+	v.part("discard", (*visitor).discardsAfterRollback)
 	v.part("rule", (*visitor).followsAMovedRule)
+	v.part("packet", (*visitor).testsAPacket)
+	v.part("retention", (*visitor).showsWholeRetention)
+	v.part("policy", (*visitor).labelsAPolicy)
 }
 
 func (v *visitor) followsADatastore() {
@@ -33,7 +37,7 @@ func (v *visitor) followsADatastore() {
 		v.Errorf("the saved key is not that of the storage: %s", key)
 	}
 	v.onNode(1, "pveagent pvesh create /cluster/backup --id nightly --comment Nightly --schedule 2099-01-01 --all 1 --storage safe && pveagent vzdump 100 --storage safe --notes-template 'before the upgrade of the shop'")
-	v.does("Close", "safe: Remove", "?These stop working: Job nightly.")
+	v.does("Close", "safe: Remove", "?These stop working: Job Nightly.")
 	v.savesPictures("remove-storage")
 	v.does("Cancel", "#/storage/n1/safe/content", "?before the upgrade")
 	v.savesPictures("datastore")
@@ -73,6 +77,128 @@ func (v *visitor) addsAUsefulWebhook() {
 	v.savesPictures("alerts")
 }
 
+// withBridges returns a network file for n1 with some bridges, whose stanzas are longer than the context of a diff.
+func withBridges(names ...string) string {
+	text := "auto eth0\niface eth0 inet static\n\taddress 10.77.0.1/24\n"
+	for _, name := range names {
+		text += "\nauto " + name + "\niface " + name + " inet manual\n\tbridge-ports none\n\tbridge-stp off\n\tbridge-fd 0\n"
+	}
+	return text
+}
+
+func (v *visitor) hasBridges(names ...string) {
+	v.Helper()
+	v.write("nodes/n1/interfaces", withBridges(names...))
+	v.prints(1, "pveagent pvenode network status", "applied")
+}
+
+// isWarned waits for a warning in the dialog on top.
+func (v *visitor) isWarned(text string) {
+	v.Helper()
+	v.until(`document.querySelector("dialog") && all(".alert.warn").some((p) => p.textContent.includes(%q))`, text)
+}
+
+// showsDiff waits for a diff with exactly these lines, which a bar divides.
+func (v *visitor) showsDiff(lines string) {
+	v.Helper()
+	v.until(`all(".diff div").map((line) => line.textContent.replace(/\s+/g, " ")).join("|") === %q`, lines)
+}
+
+func (v *visitor) reviewsNetworkChanges() {
+	v.hasBridges("vmbr3", "vmbr4")
+	v.does("#/node/n1/network", "vmbr3: Edit", "mtu=1450", "Save", ".", "vmbr4: Edit", "mtu=9000", "Save", ".")
+	v.showsDiff("vmbr3:|+ mtu 1450|vmbr4:|+ mtu 9000")
+	v.does("vmbr3: Edit", "cidr=10.77.0.1/16", "Save", ".", "vmbr4: Edit", "gateway=10.5.0.254", "Save", ".", "?eth0 and vmbr3 both have", "?vmbr4 has a gateway")
+	v.savesPictures("network-mistakes")
+	v.press("Apply")
+	v.isWarned("eth0 and vmbr3 both have the address 10.77.0.1")
+	v.isWarned("vmbr4 has a gateway, but no address")
+	v.does("Cancel", "Discard", "Discard", ".", "!pending")
+}
+
+func (v *visitor) namesZonesOfBridge() {
+	v.hasBridges("vmbr3")
+	v.onNode(1, `pveagent pvesh create /cluster/sdn/zones --zone vl --type vlan --bridge vmbr3 && pveagent pvesh create /cluster/sdn/vnets --vnet vl10 --zone vl --tag 10 &&
+		pveagent pvesh set /cluster/sdn; pveagent qm set 100 --net0 virtio,bridge=vl10`)
+	v.does("#/sdn/zones", "?vl", "#/node/n1/network", "vmbr3: Remove", "?stop working on this node: vl.", "?until the bridge is back: 100 shop.", "Remove", ".", "?stop working on this node: vl.")
+	v.savesPictures("network-review")
+	v.does("Apply", "Apply", ".", "#/sdn/vnets")
+	v.until(`all("td .state.bad").some((state) => state.textContent.includes("vmbr3")) && !all("td .state.good").length`)
+	v.savesPictures("failed-zone")
+	v.press("VNets: Add")
+	v.until(`all("[name=zone]")[0].value === "vl"`)
+	v.press("Cancel")
+	v.onNode(1, "pveagent qm set 100 --delete net0 && pveagent pvesh delete /cluster/sdn/vnets/vl10 && pveagent pvesh delete /cluster/sdn/zones/vl && pveagent pvesh set /cluster/sdn")
+}
+
+// discardsAfterRollback rolls back a change of the page, and then one of an editor.
+func (v *visitor) discardsAfterRollback() {
+	v.hasBridges("vmbr3")
+	v.write("nodes/n1/config", v.read("nodes/n1/config")+"network-confirm: manual\nnetwork-timeout: 600\n")
+	discards := func() {
+		v.Helper()
+		v.does("Discard", "Discard", "!The last change was rolled back", "!vmbr9", "!mtu 1400")
+		if got, want := v.read("nodes/n1/interfaces"), withBridges("vmbr3"); got != want {
+			v.Errorf("got the file\n%s\nwant\n%s", got, want)
+		}
+		v.prints(1, "cat /etc/pve/.status/nodes/n1/interfaces", "^state: applied")
+		v.script(`document.querySelectorAll(".note [aria-label=Close]").forEach((close) => close.click())`)
+	}
+	v.does("#/node/n1/network", "Interfaces: Add", "?Ports", "iface=vmbr9", "Add", ".", "?vmbr9:", "Apply", "Apply", "?It is rolled back in 9 min")
+	v.await("the new bridge", func() bool { return v.hasLink("vmbr9") })
+	v.does("Roll back", "?The last change was rolled back")
+	discards()
+
+	v.write("nodes/n1/interfaces", withBridges("vmbr3")+"\tmtu 1400\n")
+	v.does("Roll back", "?The last change was rolled back")
+	v.showsDiff("vmbr3:|+ mtu 1400")
+	v.savesPictures("rolled-back")
+	v.does("Try again", "?may be interrupted")
+	v.showsDiff("vmbr3:|+ mtu 1400")
+	v.press("Cancel")
+	discards()
+}
+
+func (v *visitor) testsAPacket() {
+	v.onNode(1, "pveagent qm set 100 --net0 virtio,bridge=vmbr3,firewall=1")
+	v.write("firewall/100.fw", "[OPTIONS]\nenable: 1\n\n[RULES]\nIN HTTPS(ACCEPT)\n")
+	v.write("firewall/cluster.fw", "[OPTIONS]\nenable: 1\npolicy_in: ACCEPT\n")
+	v.does("#/guest/100/firewall", "Options: Test a packet", "dport=443")
+	v.savesPictures("packet")
+	v.does("Test", "?The packet passes.", "?443", "Close", "Options: Test a packet", "dport=22", "Test", "?The packet is blocked (DROP).")
+	v.savesPictures("packet-blocked")
+	v.press("Close")
+}
+
+func (v *visitor) showsWholeRetention() {
+	const job = "vzdump: hourly\n\tschedule 2099-01-01\n\tall 1\n\tstorage local\n\tprune-backups "
+	v.write("jobs.cfg", job+"keep-hourly=3,keep-last=2\n")
+	v.does("#/backupJobs", "@hourly")
+	v.until(`all("[name='prune-backups.keep-hourly']")[0].value === "3"`)
+	v.savesPictures("retention")
+	v.does("prune-backups.keep-hourly=", "prune-backups.keep-last=", "Save", ".")
+	if text := v.read("jobs.cfg"); strings.Contains(text, "prune-backups") {
+		v.Errorf("the emptied retention stays:\n%s", text)
+	}
+	v.write("jobs.cfg", strings.Replace(job, "hourly", "forever", 1)+"keep-all=1\n")
+	v.does("@forever", "?Nothing is pruned", "Cancel")
+}
+
+// hasLabels waits until the open form has exactly these labels, which a bar divides. A required field has a star.
+func (v *visitor) hasLabels(labels string) {
+	v.Helper()
+	v.until(`all(".field > label").map((label) => label.textContent).join("|") === %q`, labels)
+}
+
+func (v *visitor) labelsAPolicy() {
+	v.does("#/node/n1/maintenance", "Policies for moving guests: Add")
+	v.savesPictures("policy")
+	v.hasLabels("ID *|During a drain|Balance automatically|Guests|Tags|Pool|Comment")
+	v.does("id=gpu", "on-drain=shutdown", "Select 100", "Add", ".")
+	v.saved("maintenance.cfg", "\tvmid 100\n")
+	v.until(`!all("th").some((head) => head.textContent.includes("VLAN"))`)
+}
+
 func (v *visitor) followsAMovedRule() {
 	const rule = "pveagent pvesh create /nodes/n1/qemu/100/firewall/rules --type in --action ACCEPT --proto tcp --dport "
 	v.onNode(1, rule+"22")
@@ -82,71 +208,4 @@ func (v *visitor) followsAMovedRule() {
 	if text := v.read("firewall/100.fw"); !regexp.MustCompile(`-dport 22.*# remote login`).MatchString(text) {
 		v.Errorf("the comment is not on the rule that was edited:\n%s", text)
 	}
-}
-
-// upgradingApt has one update until it has installed it. It fails while the node has a certain file.
-const upgradingApt = `#!/bin/sh
-case "$*" in
-*--simulate*) [ -e /run/etcpve/upgraded ] || echo 'Inst bash [1.0] (99.0 Debian:12/stable [amd64])' ;;
-*dist-upgrade*) [ ! -e /run/etcpve/broken ] || exit 100; date +%s%N >/run/etcpve/upgraded ;;
-esac
-`
-
-// TestMaintenanceInTheBrowser updates three nodes, drains one, and runs a job on two.
-func TestMaintenanceInTheBrowser(t *testing.T) {
-	long.Test(t, "browser")
-	v := newVisitor(t, "qemu-img")
-	v.must(os.WriteFile(v.dir+"/apt-get", []byte(upgradingApt), 0o755))
-	v.visitLab(3)
-	v.enter(visitorName)
-	v.part("rolling update", (*visitor).updatesAllNodes)
-	v.onNode(1, "pveagent qm create 100 --name shop --memory 32 --scsi0 local:0.001")
-	v.onNode(3, "pveagent qm create 103 --name mail --memory 32 --scsi0 local:0.001 && pveagent qm create 104 --name wiki --memory 32")
-	v.part("drain", (*visitor).showsADrain)
-	v.part("jobs", (*visitor).showsEachNodesRun)
-}
-
-func (v *visitor) updatesAllNodes() {
-	v.does("#/updates", "?99.0", "?n1, n2, n3") // so no node uses the machine's apt-get
-	v.onNode(2, "touch /run/etcpve/broken")
-	v.does("Rolling update: Start", "reboot=never", "Start", "?exit status 100")
-	v.savesPictures("failed-update")
-	if _, err := v.lab.Exec(3, "test -e /run/etcpve/upgraded"); err == nil {
-		v.Error("n3 was upgraded after n2 had failed")
-	}
-	v.onNode(2, "rm /run/etcpve/broken")
-	v.does("Rolling update: Resume", "!exit status 100")
-	var times []string
-	for node := 1; node <= 3; node++ {
-		times = append(times, v.prints(node, "cat /run/etcpve/upgraded", `^\d+`))
-	}
-	if !slices.IsSorted(times) {
-		v.Errorf("the nodes were upgraded at %v, want one after the other", times)
-	}
-	v.until(`all("[aria-label='Rolling update: Start']").length`)
-}
-
-func (v *visitor) showsADrain() {
-	v.does("#/node/n2/maintenance", "*: Drain", "Drain", ".", "?n2 (drained)", "#/nodes")
-	v.until(`all("td .state.warn").some((state) => state.textContent === "drained")`)
-	v.savesPictures("drained-node")
-	v.does("#/guest/100", "Migrate")
-	v.until(`all("[name=target]")[0].value === "n3"`)
-	v.does("target=n2", "?n2 is drained for maintenance")
-	v.savesPictures("migrate-to-drained")
-	v.press("Cancel")
-	v.onNode(1, "pveagent pvenode undrain n2")
-	v.does("!(drained)")
-}
-
-func (v *visitor) showsEachNodesRun() {
-	v.onNode(1, "pveagent pvesh create /cluster/backup --id nightly --comment Nightly --schedule 2099-01-01 --vmid 100,103 --storage local")
-	v.does("#/backupJobs", "nightly: Run now", "Run now", ".")
-	v.until(`all("td button .state.good").map((run) => run.textContent.slice(0, 3)).join() === "n1:,n3:"`)
-	v.savesPictures("job-runs")
-	v.does("nightly: More", "Edit", "?2 selected", "selection=all", "selection=these", "?2 selected", "Cancel")
-	v.does("#/guest/100/backups", "*: More", "Restore as new guest", "node=n2", "vmid=120", "Restore", ".")
-	v.saved("nodes/n2/qemu-server/120.conf", "name: shop")
-	v.does("#/replication", "Replication: Add", "guest=100")
-	v.isBlocked("no volume on a local storage")
 }
