@@ -22,7 +22,6 @@ func TestMaintenanceAndFailuresInTheBrowser(t *testing.T) {
 	v := newVisitor(t, "qemu-system-x86_64", "qemu-img")
 	v.must(os.WriteFile(v.dir+"/apt-get", []byte(upgradingApt), 0o755))
 	v.visitLab(3)
-	v.write("datacenter.cfg", "ha-lease: 60\n")
 	v.enter(visitorName)
 	v.part("rolling update", (*visitor).updatesAllNodes)
 	v.onNode(1, "pveagent qm create 100 --name shop --memory 32 --scsi0 local:0.001")
@@ -30,6 +29,7 @@ func TestMaintenanceAndFailuresInTheBrowser(t *testing.T) {
 	v.part("drain", (*visitor).showsADrain)
 	v.part("jobs", (*visitor).showsEachNodesRun)
 	v.part("replication", (*visitor).asksAboutReplication)
+	v.part("unprotected", (*visitor).marksAnUnprotectedGuest)
 	v.part("failover", (*visitor).remembersAFailover)
 	v.part("quorum", (*visitor).goesOnAlone)
 }
@@ -89,6 +89,20 @@ func (v *visitor) asksAboutReplication() {
 	v.until(`all('[aria-label="Copies"] .state').some((state) => state.textContent === "complete")`)
 	v.onNode(2, "ls /run/etcpve/spare/images/105/*disk-0*")
 	v.onNode(1, "pveagent pvesr disable 105-0")
+}
+
+// marksAnUnprotectedGuest gives an HA guest a disk that only its node has.
+func (v *visitor) marksAnUnprotectedGuest() {
+	v.onNode(1, `pveagent pvesm add dir near --path /run/etcpve/near --content images &&
+		pveagent qm create 107 --name bound --memory 32 --scsi0 local:0.001 && pveagent ha-manager add vm:107 --state started`)
+	v.prints(1, "pveagent qm status 107", "running")
+	v.does("#/highAvailability", "?Armed: the guests")
+	v.onNode(1, "pveagent qm set 107 --scsi1 near:0.001")
+	v.does("?some guests would not be restarted", "?local disks and no replication job: vm:107", "?not protected", "!Armed: the guests")
+	v.savesPictures("unprotected")
+	v.does("#/guest/107", "?vm:107 would not survive the loss of node n1")
+	v.savesPictures("unprotected-guest")
+	v.onNode(1, "pveagent ha-manager remove vm:107 && pveagent qm stop 107")
 }
 
 // remembersAFailover loses n3, which has a running HA guest, and one that HA leaves there.

@@ -28,3 +28,6 @@ export function isAbout(p: Problem, r: Resource): boolean {
 	if (p.storage) return r.storage === p.storage && (!p.node || !!r.shared || r.node === p.node);
 	return r.type === "node" && r.node === p.node;
 }
+
+/** The problems that say why HA would not recover a guest. One without a VMID concerns all guests. */
+export const useUnprotected = () => useProblems(10).data?.filter((p) => p.condition === "ha-unprotected");

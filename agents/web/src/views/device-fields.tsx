@@ -140,9 +140,10 @@ export function ExistingVolume({ name }: { name: string }) {
 	const { get } = useEditor();
 	usePlaced(...["file", "volume", "media", "format", "import-from", "checksum"].map((key) => `${name}.${key}`));
 	const size = sizeOf(get(`${name}.size`));
+	const volume = get(`${name}.file`) || get(`${name}.volume`);
 	return (
 		<p>
-			<b>{get(`${name}.file`) || get(`${name}.volume`)}</b> {size !== undefined && `· ${bytes(size)}`} <small>{t("resizeElsewhere")}</small>
+			<b>{volume}</b> {size !== undefined && `· ${bytes(size)}`} {!volume.startsWith("/") && <small>{t("resizeElsewhere")}</small>}
 		</p>
 	);
 }

@@ -10,6 +10,7 @@ import { lazy } from "../parts/lazy";
 import { useLoad } from "../parts/load";
 import { Heading, haState, Meter } from "../parts/state";
 import { Complaints, configFile, usePlacement, useStatus } from "../parts/status";
+import { useUnprotected } from "../problems";
 import { may } from "../rights";
 import { guestMethod, guestPath, isUp, type Resource, serviceID } from "../store";
 import { t, word } from "../texts";
@@ -33,6 +34,11 @@ function useAddresses(g: Resource): string {
 	return addressesIn(useLoad<Interfaces>(interfacesPath(g, /(^|enabled=)1/.test(String(config?.agent))), {}, 30).data).join(", ");
 }
 
+function Unprotected({ of: g }: { of: Resource }) {
+	const problem = useUnprotected()?.find((p) => !p.vmid || p.vmid === g.vmid);
+	return problem ? <p class="alert warn across">{problem.text}</p> : null;
+}
+
 export function GuestSummary({ of: g }: { of: Resource }) {
 	const addresses = useAddresses(g);
 	const reasons = usePlacement(!!g.hastate && may("Sys.Audit"));
@@ -41,6 +47,7 @@ export function GuestSummary({ of: g }: { of: Resource }) {
 	const notes = [...(status?.pending ?? []), ...warnings];
 	return (
 		<div class="cards">
+			{g.hastate && <Unprotected of={g} />}
 			{!!(status?.errors?.length || notes.length) && (
 				<div class="stack across">
 					<Complaints of={status?.errors} />

@@ -14,9 +14,10 @@ import { RecoveryObstacles } from "../parts/obstacles";
 import { useQuorum } from "../parts/quorum";
 import { Register, type Row, Section } from "../parts/register";
 import { haState, State } from "../parts/state";
-import { usePlacement } from "../parts/status";
+import { Complaints, usePlacement, useStatus } from "../parts/status";
 import { type Column, Table } from "../parts/table";
 import { sure } from "../parts/task";
+import { useUnprotected } from "../problems";
 import { may } from "../rights";
 import { link } from "../router";
 import { isGuest, isUp, nameOf, type Resource, serviceID, snapshot, useStore } from "../store";
@@ -207,6 +208,13 @@ const withoutState = (reasons = "") => reasons.replace(/;?\s*not [^:;]+: it runs
 
 export function HA() {
 	const reasons = usePlacement();
+	const unprotected = useUnprotected() ?? [];
+	// The problems can be a minute late, and have only running guests.
+	const warnings =
+		useStatus("ha/resources.cfg", 10)
+			?.facts?.filter((f) => f.key === "warning")
+			.map((f) => f.value) ?? [];
+	const whyUnprotected = (r: Row) => unprotected.find((p) => p.vmid && p.vmid === guestOf(r.sid)?.vmid)?.text;
 	const { data, failure } = useLoad<Typed[]>("/cluster/ha/status/current", {}, 5);
 	useStore((s) => s.resources);
 	const ofType = (type: string) => data?.filter((part) => part.type === type) ?? [];
@@ -233,6 +241,7 @@ export function HA() {
 		[!hasQuorum, "bad", "haNoQuorum"],
 		[isSilent(master), "bad", "haNoManager"],
 		[essential, "warn", "noQuorumToRecover"],
+		[unprotected.length > 0 || warnings.some((text) => text.startsWith("HA cannot recover")), "warn", "haLeavesSomeOut"],
 	];
 	const [, colour, text] = headlines.find(([holds]) => holds) ?? [true, "good", "haArmed"];
 	return (
@@ -248,6 +257,7 @@ export function HA() {
 						}}
 					/>
 				)}
+				<Complaints of={warnings.map((reason) => ({ reason }))} mild />
 			</Section>
 			<Fencing parts={data ?? []} isCurrent={isCurrent} />
 			<Register
@@ -263,10 +273,15 @@ export function HA() {
 				columns={["sid", "status", "node", "state", "why", "comment"]}
 				cells={{
 					sid: (r) => <a href={link("guest", textOf(r.sid).slice(3))}>{guestName(r.sid)}</a>,
-					status: (r) => <State of={stateOfService(r)} />,
+					status: (r) => (
+						<>
+							<State of={stateOfService(r)} />
+							{whyUnprotected(r) && <div class="state bad">{t("notProtected")}</div>}
+						</>
+					),
 					node: (r) => service(r)?.node,
 					state: (r) => valueName("ha.state", textOf(r.state ?? "started").replace("enabled", "started")),
-					why: (r) => withoutState(reasons[textOf(r.sid)]),
+					why: (r) => whyUnprotected(r) ?? withoutState(reasons[textOf(r.sid)]),
 				}}
 				form={{ ...resourceForm, labels: { state: t("requestedState"), why: t("whyThere") } }}
 			/>

@@ -7,7 +7,7 @@ import { wordedResult } from "../parts/task";
 import { levelOf, type Problem } from "../problems";
 import { link } from "../router";
 import { guestName, type Resource } from "../store";
-import { t, valueName, word } from "../texts";
+import { t, taskName, valueName, word } from "../texts";
 
 /** How many problems of one kind are shown. */
 const limit = 8;
@@ -113,6 +113,10 @@ export function ToDo({ resources, problems: { data, failure } }: { resources: Re
 	);
 }
 
+/** The text of a problem. That of failed tasks names the first by its type. */
+const textOf = ({ condition, text = "" }: Problem) =>
+	condition === "task-failed" ? text.replace(/(?<=: )[\w-]+/, (type) => taskName(type)) : wordedResult(text);
+
 /** A problem as one line, which opens to its whole text, the advice and the way there. */
 function Line({ of: p, resources }: { of: Problem; resources: Resource[] }) {
 	const { condition = "" } = p;
@@ -125,7 +129,7 @@ function Line({ of: p, resources }: { of: Problem; resources: Resource[] }) {
 				<summary>
 					<b class={`state ${levelOf(p)}`}>{valueName("condition", condition)}</b>
 					<span>
-						{wordedResult(p.text)}
+						{textOf(p)}
 						{p.silenced && ` (${t("silenced")})`}
 					</span>
 				</summary>
