@@ -32,9 +32,6 @@ func (d domain) dependantsMethod() method.Method {
 func (d domain) dependants(_ context.Context, c *method.Call) (any, error) {
 	tree, removed := view.Of(d.Tree), format.Object{Kind: removableKinds[c.Values["kind"]], ID: c.Values["id"]}
 	all := []method.Record{}
-	if removed.IsBuiltin() { // it is only reset
-		return all, nil
-	}
 	references, err := refs.To(tree, removed)
 	if err != nil {
 		return nil, err
@@ -44,13 +41,16 @@ func (d domain) dependants(_ context.Context, c *method.Call) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		if secret(r.File) || d.mayRead(c, r.File, content) != nil {
+		g, isGuest := layout.GuestOf(r.File)
+		// A built-in object is only reset. That still concerns guests, whose volumes may be at another path.
+		isUnaffected := removed.IsBuiltin() && !isGuest
+		if isUnaffected || secret(r.File) || d.mayRead(c, r.File, content) != nil {
 			continue
 		}
 		record := method.Record{"file": r.File, "effect": "breaks"}
 		record.Put("key", r.Key)
 		record.Put("owner", r.Owner)
-		if g, isGuest := layout.GuestOf(r.File); isGuest {
+		if isGuest {
 			record["vmid"] = int64(g.VMID)
 		} else {
 			describeEffect(record, r, content)

@@ -29,6 +29,8 @@ func TestDependantsAreWhatARemovalTakesAlongOrBreaks(t *testing.T) {
 	const list = "GET /etcpve/dependants"
 	d.wantAnswer(`{"effect":"breaks","file":"jobs.cfg","key":"storage","owner":"nightly","owner-comment":"All guests","owner-kind":"job"}`, resttest.Root, list, "kind", "storage", "id", "safe")
 	d.wantAnswer(`{"data":[{"effect":"breaks","file":"`+example+`","key":"ide2","vmid":100}]}`, resttest.Ann, list, "kind", "storage", "id", "safe")
+	d.write("nodes/n1/qemu-server/101.conf", "ide2: local:iso/a.iso,media=cdrom\n")
+	d.wantAnswer(`"vmid":101`, resttest.Root, list, "kind", "storage", "id", "local")
 	d.wantAnswer(`"effect":"goes","file":"ha/rules.cfg"`, resttest.Root, list, "kind", "ha-resource", "id", "100")
 	d.write("ha/rules.cfg", "node-affinity: both\n\tresources vm:100,vm:101\n\tnodes n1\n")
 	d.wantAnswer(`"effect":"shrinks","file":"ha/rules.cfg"`, resttest.Root, list, "kind", "ha-resource", "id", "100")

@@ -75,7 +75,8 @@ func (v *visitor) lineOf(file, prefix string) string {
 func (v *visitor) keepsDiskInUse() {
 	v.onNode(1, "pveagent qm create 110 --name user --memory 32 --scsi0 local:0.001 --scsi1 local:0.001 && pveagent qm set 110 --delete scsi1")
 	v.does("#/storage/n1/local", "local:110/vm-110-disk-0.raw: Remove")
-	v.isBlocked("These guests use it: 110")
+	v.says("These guests use it: 110")
+	v.isBlocked("guest 110 uses it as scsi0")
 	v.does("local:110/vm-110-disk-1.raw: Remove", "Remove", ".", "!vm-110-disk-1.raw")
 	if left := v.glob(v.dir + "/shared/images/110/*"); !slices.Equal(left, []string{v.dir + "/shared/images/110/vm-110-disk-0.raw"}) {
 		v.Errorf("these volumes are left: %v; want only the attached one", left)

@@ -56,11 +56,13 @@ export function Complaints({ of = [], mild }: { of?: Complaint[]; mild?: boolean
 	);
 }
 
+const obviousReason = /;?\s*not [^:;]+: it runs on \S+ already/g;
+
 /** For each guest under high availability, where the manager has put it and what speaks against the other nodes. */
 export function usePlacement(wanted = true): Record<string, string> {
 	const reasons: Record<string, string> = {};
 	for (const { key, value } of useStatus(wanted ? "ha/resources.cfg" : "", 10)?.facts ?? []) {
-		if (/^(vm|ct):/.test(key)) reasons[key] = [reasons[key], value].filter(Boolean).join("\n");
+		if (/^(vm|ct):/.test(key)) reasons[key] = [reasons[key], value.replace(obviousReason, "")].filter(Boolean).join("\n");
 	}
 	return reasons;
 }

@@ -204,7 +204,7 @@ const watchdogStates: Record<string, Text> = {
 };
 
 /** The manager's reasons for a guest's place, without the state and the node, which have columns of their own. */
-const withoutState = (reasons = "") => reasons.replace(/;?\s*not [^:;]+: it runs on \S+ already/g, "").replace(/^\w+ on [\w.-]+(; |$)/, "");
+const withoutState = (reasons = "") => reasons.replace(/^\w+ on [\w.-]+(; |$)/, "");
 
 export function HA() {
 	const reasons = usePlacement();
