@@ -74,7 +74,8 @@ func (v *visitor) attachesToAnotherBus() {
 func (v *visitor) knowsLocalDisks() {
 	v.does("#/guest/100", "More", "Clone", "target=n2", "?All disks are copied to n2", "Cancel", "Migrate")
 	v.isBlocked("own:iso/setup.iso of the snapshot 'old'")
-	v.does("Start", ".", "?running", "Migrate")
+	v.does("#/guests", "Select qemu/100", "Select qemu/101", "More", "Migrate", "target=n2", "?100 first stays", "?own:iso/setup.iso", "!101 windows stays", "Cancel")
+	v.does("#/guest/100", "Start", ".", "?running", "Migrate")
 	v.isBlocked("cannot migrate while it runs")
 	v.onNode(1, "pveagent qm set 100 --memory 64")
 	v.does("Reboot", "?pending changes take effect: memory", "Cancel")

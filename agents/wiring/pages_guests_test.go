@@ -22,9 +22,14 @@ func TestRoundTripsInTheBrowser(t *testing.T) {
 	v.part("running VM", (*visitor).revertsWhatWaits)
 	v.part("fields", (*visitor).savesAndClearsFields)
 	v.part("wizard", (*visitor).usesWhatTheWizardShows)
+	v.part("failed hotplug", (*visitor).revertsWhatHasFailed)
 	v.part("templates", (*visitor).knowsWhatTemplatesCannot)
 	v.part("trash", (*visitor).marksAndEmptiesTheTrash)
+	v.part("taken VMID", (*visitor).restoresAfterFreeingTheVMID)
+	v.part("disks", (*visitor).saysWhatBecomesOfDisks)
+	v.part("proposals", (*visitor).keepsAGuestRecoverable)
 	v.part("own trash", (*visitor).restoresAsAPoolsUser)
+	v.part("own pool", (*visitor).copiesWithinAQuota)
 }
 
 func (v *visitor) revertsWhatWaits() {
@@ -47,6 +52,7 @@ func (v *visitor) revertsWhatWaits() {
 	v.until(`/Memory\s+[^\n]*64 MiB/.test(all(".card")[0].innerText)`)
 	v.does("Reboot", "?are interrupted", "Reboot", "?Reboot – running", "Stop", "Stop", "?Reboot – done with warnings", ".")
 	v.prints(1, "pveagent qm status 100", "stopped")
+	v.does("Cloud-Init", "Regenerate image", ".", "Tasks", "?Regenerate the Cloud-Init drive", "!qmcloudinit")
 	v.does("Cloud-Init", "cipassword: Edit", "Remove", "Save", ".")
 	v.await("the end of the password", func() bool { return !strings.Contains(v.read(example), "cipassword") })
 }
@@ -60,13 +66,17 @@ func (v *visitor) savesAndClearsFields() {
 	}
 	v.onNode(1, "pveagent pvesh create /cluster/firewall/aliases --name office --cidr 10.1.0.0/24 --comment upstairs")
 	v.does("#/firewall", "office: Edit", "comment=", "Save", ".", "!upstairs")
+	v.write("jobs.cfg", "vzdump: nightly\n\tschedule 2099-01-01\n\tall 1\n\tstorage local\n")
+	v.does("#/storages", "local: Edit", "content:backup=0", "?These stop working: Job nightly", "Cancel")
 	v.does("#/alerts", "Silences: Add")
 	v.until(`all("[name=until]")[0].required`)
 	v.does("Cancel", "#/sdn/zones", "Zones: Add", "zone=lab-1")
 	v.isHinted("zone", "“-” is not allowed")
 	v.does("Cancel", "#/guest/100/hardware", "memory: Edit", "memory=2", "Save")
 	v.isHinted("memory", "The minimum is 16.")
-	v.press("Cancel")
+	v.does("Cancel", "Cloud-Init", "ipconfig0: Edit", "ipconfig0.ip:mode=static", "ipconfig0.ip=10.0.0.5/24", "ipconfig0.gw=10.0.0.1", "Save", ".")
+	v.does("ipconfig0: Edit", "ipconfig0.ip:mode=dhcp", "Save", ".")
+	v.saved(example, "ipconfig0: ip=dhcp\n")
 }
 
 func (v *visitor) usesWhatTheWizardShows() {
@@ -91,6 +101,21 @@ func (v *visitor) usesWhatTheWizardShows() {
 	v.does("!vm-111-disk-0", "?My_Installer.iso")
 }
 
+// revertsWhatHasFailed gives a running VM a tag that its bridge cannot carry.
+func (v *visitor) revertsWhatHasFailed() {
+	v.onNode(1, "pveagent qm set 100 --net0 virtio,bridge=vmbr7 && pveagent qm start 100")
+	before := v.read(example)
+	v.does("#/guest/100/hardware", "?running", "net0: Edit", "net0.tag=5", "Save", "?The change is saved, but")
+	v.savesPictures("failed-hotplug")
+	v.does("Revert", "!The change is saved", "!VLAN 5")
+	if after := v.read(example); after != before {
+		v.Errorf("after the revert the file is\n%s\nwant\n%s", after, before)
+	}
+	v.does("net0: Edit", "net0.tag=5", "Save", "?The change is saved, but", "Cancel", "Reboot", "?what has failed (net0)", "Cancel")
+	v.onNode(1, "pveagent qm stop 100")
+	v.do(browser.Reload()) // a task that took long has left its failure in a note
+}
+
 func (v *visitor) knowsWhatTemplatesCannot() {
 	v.onNode(1, `pveagent qm create 120 --name base --memory 32 --scsi0 local:0.001,format=qcow2 && pveagent qm snapshot 120 old`)
 	v.does("#/guest/120", "?120 base", "More", "Convert to template")
@@ -98,7 +123,9 @@ func (v *visitor) knowsWhatTemplatesCannot() {
 	v.onNode(1, `pveagent qm delsnapshot 120 old && pveagent qm template 120`)
 	v.does("Snapshots", "?A template has no snapshots", "Console", "?A template does not run", "More", "Change the VMID")
 	v.isBlocked("base image of a template")
-	v.does("Clone", "newid=121", "name=linked", "Clone", ".")
+	v.does("Hardware", "scsi0: More", "Resize")
+	v.isBlocked("template")
+	v.does("Create VM", "vmid=121", "name=linked", "source=template", "!Operating system", "original=qemu/120", "?Full clone", "Clone", ".")
 	v.until(`location.hash === "#/guest/121"`)
 	v.does("?121 linked", "?stopped", "More", "Remove", "proof=121", "Remove", ".", "#/guest/120", "More", "Remove")
 	v.isBlocked("121 (in the trash)")
@@ -130,6 +157,59 @@ func (v *visitor) marksAndEmptiesTheTrash() {
 	v.does("#/guest/120", "More", "Remove", "erase=1", "?removed for good", "proof=120", "Remove", ".", "#/trash", "?The trash is empty")
 }
 
+// restoresAfterFreeingTheVMID follows the dialog's advice. Each guest has to keep its own disk.
+func (v *visitor) restoresAfterFreeingTheVMID() {
+	v.onNode(1, `pveagent qm create 140 --name former --memory 32 --scsi0 local:0.001 && pveagent qm destroy 140 --trash &&
+		pveagent qm create 140 --name newer --memory 32 --scsi0 local:0.002`)
+	v.does("#/guests", "?140 newer", "#/storage/n1/local", "?140 former", "?140 newer", "#/trash", "140 former: Restore", "?now belongs to")
+	v.savesPictures("taken-vmid")
+	v.isBlocked("now belongs to 140 newer")
+	v.does("#/guest/140", "More", "Change the VMID", "newid=141", "Change the VMID", ".", "#/trash", "140 former: Restore", "Restore", ".")
+	v.saved("nodes/n1/qemu-server/140.conf", "scsi0: local:140/vm-140-disk-0.raw")
+	v.saved("nodes/n1/qemu-server/141.conf", "scsi0: local:141/vm-141-disk-1.raw")
+	v.prints(1, "cd "+v.dir+"/shared/images; stat -c %s 140/* 141/*", `^1\d{6}\n2\d{6}\n$`)
+}
+
+func (v *visitor) saysWhatBecomesOfDisks() {
+	const file = "nodes/n1/qemu-server/150.conf"
+	v.write("datacenter.cfg", "trash-days: 3\n")
+	v.onNode(1, `pveagent qm create 150 --name disks --kvm 0 --memory 32 --scsi0 local:0.001,format=qcow2 --scsi1 local:0.001 &&
+		pveagent qm set 150 --delete scsi1 && pveagent qm create 151 --name heir --memory 32`)
+	v.does("#/guest/150/hardware", "?150 disks", "unused0: More", "Remove", "?goes to the trash", "!permanently", "Remove", ".", "!unused0")
+	v.do(browser.EmulateViewport(360, 740))
+	v.does("#/trash", "?150", "@150", "?local:150/vm-150-disk-1.raw", "Close")
+	v.do(browser.EmulateViewport(1280, 720))
+	v.does("150 disks: Restore", "?comes back as an unused disk of 150 disks", "Restore", ".")
+	v.saved(file, "unused0: local:150/vm-150-disk-1.raw")
+
+	v.onNode(1, "pveagent qm start 150 && pveagent qm snapshot 150 live --vmstate 1 && pveagent qm stop 150")
+	v.does("#/storage/n1/local", "*vm-150-state-live.raw: Remove")
+	v.isBlocked("guest 150 needs it for the snapshot 'live'")
+
+	v.onNode(1, "pveagent qm delsnapshot 150 live && pveagent qm disk move 150 scsi0 --target-vmid 151 --target-disk scsi0")
+	v.does("#/guest/150/hardware", "!scsi0", "Add", "Hard disk", "scsi0:size=0.001", "Add to transaction", ".", "Files with unsaved edits: 1", "Review and save")
+	v.does("?so the line was left out", "!in this state already")
+	v.savesPictures("review-of-a-new-disk")
+	v.does("Cancel", "*: Discard")
+	v.write("datacenter.cfg", "")
+}
+
+// keepsAGuestRecoverable has a guest on the storage that is not the first, and the only shared one.
+func (v *visitor) keepsAGuestRecoverable() {
+	v.write("storage.cfg", "dir: first\n\tpath "+v.dir+"/first\n\tcontent images\n\n"+v.read("storage.cfg"))
+	v.onNode(1, `pveagent qm create 170 --name guarded --kvm 0 --memory 32 --scsi0 local:0.001 --protection 1 && pveagent vzdump 170 --storage local &&
+		pveagent ha-manager add vm:170 --state ignored && pveagent qm create 171 --name frozen --kvm 0 --memory 32 --freeze 1 --start 1`)
+	v.does("#/storages", "?"+v.dir+"/first", "#/guest/170", "?High availability", "Hardware", "Add", "Hard disk")
+	v.until(`all("[name='scsi1:storage']")[0].value === "local"`)
+	v.does("!is not shared", "scsi1:storage=first", "?first is not shared")
+	v.savesPictures("unshared-disk")
+	v.does("Cancel", "Backups", "*: Restore")
+	v.isBlocked("170 guarded is protected")
+	v.does("#/guest/171", "?171 frozen", "Resume", ".")
+	v.prints(1, "pveagent qm status 171", "running")
+	v.onNode(1, "pveagent qm stop 171 && pveagent ha-manager remove vm:170")
+}
+
 func (v *visitor) restoresAsAPoolsUser() {
 	v.onNode(1, `pveagent pveum pool add team && pveagent qm create 130 --name own --pool team --memory 32 --scsi0 local:0.001 &&
 		pveagent qm create 131 --name foreign --pool team --memory 32 && pveagent qm destroy 131 --trash`)
@@ -142,4 +222,25 @@ func (v *visitor) restoresAsAPoolsUser() {
 	if left := v.glob(v.dir + "/shared/images/130/*"); len(left) > 0 {
 		v.Errorf("these volumes are left: %v", left)
 	}
+}
+
+// copiesWithinAQuota goes on as the pool's user, whose new guests have to be in that pool.
+func (v *visitor) copiesWithinAQuota() {
+	v.onNode(1, `pveagent qm create 160 --name small --pool team --memory 32 --scsi0 local:0.001 && pveagent vzdump 160 --storage local &&
+		pveagent pveum acl modify /storage/local --users joe@pve --roles PVEDatastoreUser && pveagent pveum acl modify /pool/team --users joe@pve --roles PVEPoolUser &&
+		pveagent pvesh set /etcpve/quotas --poolid team --memory 256 --disk 1G`)
+	v.does("#/guests")
+	v.do(browser.Reload())
+	v.until(`performance.getEntriesByType("resource").some((r) => r.name.endsWith("/access/permissions")) && all("tr.opens").length`)
+	v.does("#/guest/160", "?160 small", "More", "?Clone", "!Change the VMID", "Clone", "newid=161")
+	v.until(`[...all("[name=pool]")[0].options].filter((o) => !o.disabled).map((o) => o.value).join() === "team"`)
+	v.does("Clone", ".", "#/guest/160/backups", "*: More", "Restore as new guest", "vmid=162", "Restore", ".")
+	v.saved("user.cfg", "pool:team::160,161,162:")
+	v.does("Hardware", "memory: Edit", "memory=512")
+	v.isHinted("memory", "quota of pool team, which has 160 MiB left")
+	v.does("Save", "?but this needs", "!160.conf", "Cancel", "Create VM")
+	v.isHinted("memory", "quota of pool team")
+	v.isHinted("scsi0:size", "quota of pool team")
+	v.savesPictures("over-the-quota")
+	v.press("Cancel")
 }

@@ -48,7 +48,7 @@ export function explain(e: unknown): string {
 	const { status, message } = refusal(e);
 	const isForRoot = status === 403 && /user != root@pam|only root/i.test(message);
 	const text = isForRoot ? "onlyRoot" : advice[status];
-	return text ? `${t(text)} (${message})` : message || t("noAnswer");
+	return text ? `${t(text)} (${message})` : message.replace(/^\w+ \d+: \S+\.conf: (?=quota of pool)/, "") || t("noAnswer");
 }
 
 export type Session = {

@@ -6,8 +6,9 @@ import { Obstacle } from "./parts/dialog";
 import { type Form, openForm, type Typed } from "./parts/form";
 import { useLoad } from "./parts/load";
 import { QuotaLeft } from "./parts/quota";
-import { configFile } from "./parts/status";
-import { diskContent, guestMethod, guestPath, nameOf, type Resource } from "./store";
+import { configFile, readStatus } from "./parts/status";
+import { sure } from "./parts/task";
+import { diskContent, guestMethod, guestPath, isUp, nameOf, type Resource } from "./store";
 import { type Text, t } from "./texts";
 
 /** Opens the form of a method below a guest's path: guestForm(g, "clone", "POST /clone", …). */
@@ -25,6 +26,18 @@ export const readConfig = (g: Resource) => ask<Record<string, unknown>>("GET", `
 
 const isVolume = (key: string) => /^(ide|sata|scsi|virtio|mp)\d+$/.test(key);
 
+/** A setting that a running guest could not take is reported as a failure, but stays in the file. If there is one, this offers to take it back. */
+async function offerRevert(g: Resource, before: Record<string, unknown>): Promise<boolean> {
+	const [now, status] = await Promise.all([readConfig(g), readStatus(configFile(g))]);
+	const failed = status.errors?.filter(({ key = "" }) => now[key] !== before[key]) ?? [];
+	if (failed.length === 0) return false;
+	const keys = failed.map((e) => e.key);
+	const text = `${t("savedWithoutEffect", failed.map((e) => e.reason).join("; "))} ${t("mayKeepFromStarting", keys.join(", "))}`;
+	// After the form has closed, which takes the focus back to its button.
+	setTimeout(() => sure({ to: nameOf(g), name: t("revert"), text, mild: true, call: ["PUT", `${guestPath(g)}/config`, { revert: keys.join() }] }));
+	return true;
+}
+
 /** Opens a form that changes some of a guest's settings, which were just read. */
 export const configure = (g: Resource, values: Record<string, unknown>, form: Partial<Form>) =>
 	openForm({
@@ -35,6 +48,7 @@ export const configure = (g: Resource, values: Record<string, unknown>, form: Pa
 		values,
 		reread: () => readConfig(g),
 		collect: (changes) => collect(configFile(g), changes),
+		failedAfterSaving: async () => isUp(g) && offerRevert(g, values).catch(() => false),
 		...form,
 		title: `${nameOf(g)}: ${form.title}`,
 		extra: (now, set) => (

@@ -10,10 +10,12 @@ import { confirm, Dialog, DialogForm, Obstacle, show, useAttempt } from "./parts
 import { Field, isOn } from "./parts/field";
 import { type Editor, openForm, Part, Setting, Settings, type Typed } from "./parts/form";
 import { once, useLoad } from "./parts/load";
-import { MigrationObstacles } from "./parts/obstacles";
+import { hasFreeVMID, PoolSetting, placeOfNewGuest, showNewGuest } from "./parts/new-guest";
+import { BulkMigrationObstacles, MigrationObstacles } from "./parts/obstacles";
 import { obstacleIn, PreviewObstacle, preview } from "./parts/preview";
 import { QuotaLeft } from "./parts/quota";
 import { sameGuests } from "./parts/same-guest";
+import { configFile, readStatus } from "./parts/status";
 import { begun, ended, run, sure } from "./parts/task";
 import { formatOn } from "./parts/volumes";
 import { isRoot, may } from "./rights";
@@ -81,7 +83,10 @@ type Selection = ReturnType<typeof selectionOf>;
 async function pendingChanges(g: Resource): Promise<string> {
 	const all = await ask<{ key: string; pending?: unknown; delete?: number }[]>("GET", `${guestPath(g)}/pending`).catch(() => []);
 	const keys = all.filter((s) => s.pending !== undefined || s.delete).map((s) => s.key);
-	return keys.length > 0 ? t("appliesPending", keys.join(", ")) : "";
+	if (keys.length === 0) return "";
+	const status = await readStatus(configFile(g)).catch(() => undefined);
+	const failed = keys.filter((key) => status?.errors?.some((e) => e.key === key));
+	return `${t("appliesPending", keys.join(", "))} ${failed.length > 0 ? t("mayKeepFromStarting", failed.join(", ")) : ""}`;
 }
 
 /** Changes the power state of guests, after a question if they can lose by it. */
@@ -104,10 +109,11 @@ export const powerOffers = (guests: Resource[], daily: boolean): Offers =>
 		.filter((p) => !!p.daily === daily && guests.some(p.fits) && may("VM.PowerMgmt", guests[0]))
 		.map((p) => ({ name: t(p.name), icon: p.name, act: () => switchPower(p, guests) }));
 
-export async function clone(g: Resource) {
-	const [config, newid, snapshots, { nodes = [] }, linking] = await Promise.all([
+/** Entered is what the user has typed into the form that has led here. */
+export async function clone(g: Resource, entered: Typed = {}) {
+	const [config, { vmid: newid, pool }, snapshots, { nodes = [] }, linking] = await Promise.all([
 		readConfig(g),
-		ask("GET", "/cluster/nextid"),
+		placeOfNewGuest(g.pool),
 		ask<Required<Item<"/nodes/*/qemu/*/snapshot">>[]>("GET", `${guestPath(g)}/snapshot`),
 		ask<Result<"/nodes/*/*/*/feature">>("GET", `${guestPath(g)}/feature`, { feature: "copy" }),
 		g.template ? preview(g, "linked-clone") : undefined,
@@ -127,7 +133,7 @@ export async function clone(g: Resource) {
 				choices={onlineNodes().map((node) => (node === g.node ? { value: "", text: node } : choice(node)))}
 				set={(target) => set({ target, storage: "", format: "", ...(isOutOfReach(target) && { full: "" }) })}
 			/>
-			<Setting name="pool" help="" />
+			<PoolSetting vmidField="newid" />
 			{canLink(values.target) && <Setting name="full" help={t("fullCloneHelp")} set={(full) => set({ full, storage: "", format: "" })} />}
 			{states.length > 1 && <Setting name="snapname" help="" choices={states} />}
 			{(isOn(values.full) || !canLink(values.target)) && (
@@ -148,8 +154,8 @@ export async function clone(g: Resource) {
 		body,
 		offers,
 		extra: ({ pool }) => <QuotaLeft pool={pool} />,
-		begin: { newid: String(newid) },
-		done: (_, { newid = "" }) => go("guest", newid),
+		begin: { newid, pool, ...entered },
+		done: (task, { newid }) => showNewGuest(task, newid),
 	});
 }
 
@@ -270,7 +276,7 @@ export function otherOffers(g: Resource, hasSnapshots = true): Offers {
 		offer("tags", "VM.Config.Options", editTags),
 		offer("highAvailability", "Sys.Console", manage, !!g.template),
 		!!g.lock && !lastingLocks.includes(g.lock) && isRoot() && offer("unlock", "", unlock),
-		offer("renumber", "VM.Allocate", renumber, isUp(g)),
+		hasFreeVMID() && offer("renumber", "VM.Allocate", renumber, isUp(g)),
 		offer("toTemplate", "VM.Allocate", makeTemplate, isUp(g) || !!g.template),
 		g.stranded
 			? may("VM.Allocate", g) && { name: t("remove"), act: async () => (await removal()).discard(g) }
@@ -358,6 +364,7 @@ function BulkDialog({ bulk, guests, close }: { bulk: Bulk; guests: Resource[]; c
 				<FormSubject.Provider value={{ content: "backup", method: bulk.checkedAs }}>
 					<Field name={bulk.field} rule={{ format: bulk.format }} value={value} set={set} />
 				</FormSubject.Provider>
+				{bulk.name === "migrate" && <BulkMigrationObstacles of={guests} target={value} />}
 			</DialogForm>
 		</Dialog>
 	);

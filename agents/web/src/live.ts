@@ -74,7 +74,7 @@ export async function observe(vmid?: number) {
 	// A guest that has just moved or gone is refused; the list tells which.
 	const now = await ask<Resource & { qmpstatus?: string }>("GET", `${guestPath(g)}/status/current`).catch(() => undefined);
 	if (!now || time < (observed.get(vmid)?.time ?? 0)) return;
-	const status = now.qmpstatus === "paused" || now.qmpstatus === "suspended" ? "paused" : now.status;
+	const status = ["paused", "prelaunch", "suspended"].includes(now.qmpstatus ?? "") ? "paused" : now.status;
 	observed.set(vmid, { time, fields: { name: now.name, status, template: now.template, uptime: now.uptime, maxmem: now.maxmem } });
 	publish();
 }

@@ -56,7 +56,7 @@ export function ago(unix: number): string {
 				["minute", 60],
 			] as const
 		).find(([, one]) => Math.abs(seconds) >= one) ?? (["second", 1] as const);
-	return relative.format(Math.trunc(seconds / length), unit);
+	return relative.format((seconds > 0 ? Math.round : Math.trunc)(seconds / length), unit);
 }
 
 /** The bytes of a size in a configuration, such as 32G. */

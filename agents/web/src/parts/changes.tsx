@@ -112,7 +112,7 @@ function Review({ title, verb, path, values, done, close }: Reviewed & { close: 
 				close={close}
 			>
 				{!data && !refused && <p class="quiet">{t("loading")}</p>}
-				{data?.files.length === 0 && <p>{t("nothingToChange")}</p>}
+				{data?.files.length === 0 && <p>{t(data.warnings?.length ? "nothingWouldChange" : "nothingToChange")}</p>}
 				<Complaints of={data?.warnings?.map((reason) => ({ reason }))} mild />
 				{data?.files.map((f) => (
 					<FileChange key={f.path} of={f} />

@@ -89,7 +89,7 @@ export function Field(props: FieldProps) {
 	const { name, value } = props;
 	const key = name.replace(/.*\./, "");
 	const error = useMistake(name, value, props.error, isTyped(key, props.rule)) ?? takenID(method, name, value);
-	const warning = name === "memory" ? memoryWarning(value, node) : props.warning;
+	const warning = props.warning ?? (name === "memory" ? memoryWarning(value, node) : undefined);
 	// A text that appears below the field may be behind the dialog's footer.
 	useEffect(() => {
 		if ((error || warning) && document.activeElement?.id === id) document.getElementById(`${id}-help`)?.scrollIntoView({ block: "nearest" });

@@ -14,7 +14,7 @@ import { Diff } from "./diff";
 import { Field, type FieldProps, isSecret, Others, refined } from "./field";
 import { merge, split, withKey } from "./propertystring";
 import { sameGuests } from "./same-guest";
-import { begun, earlyFailure } from "./task";
+import { begun, earlyFailure, ended } from "./task";
 
 export type Typed = Record<string, string>;
 
@@ -62,6 +62,8 @@ export type Form = {
 	/** Keeps the changed settings for a transaction instead of saving them. */
 	collect?: (changes: Typed) => Promise<void>;
 	done?: (answer: unknown, shown: Typed) => void;
+	/** Is asked after a failure of the request or its task. It answers true if the changes were saved all the same, and it has said so. The form then closes. */
+	failedAfterSaving?: () => Promise<boolean>;
 };
 
 /** An open form, as its layout sees it. */
@@ -236,9 +238,21 @@ function FormDialog({ form, rules: all, close }: { form: Form; rules: Properties
 		if (wrong.length > 0) throw new Refusal(400, "", Object.fromEntries(wrong));
 		if (form.values && Object.keys(changed).length === 0) return;
 		await checkGuest();
-		const answer = await ask(...request(form, rules, await current(), changed, values)).catch((e) => Promise.reject(atFields(refusal(e), rules, placed)));
-		const why = await earlyFailure(answer);
-		if (why) throw new Refusal(500, why);
+		const call = request(form, rules, await current(), changed, values);
+		let answer: unknown;
+		try {
+			answer = await ask(...call);
+			const why = await earlyFailure(answer);
+			if (why) throw new Refusal(500, why);
+		} catch (e) {
+			if (await form.failedAfterSaving?.()) return;
+			throw atFields(refusal(e), rules, placed);
+		}
+		if (form.failedAfterSaving)
+			void ended(answer).then(
+				(why) => !!why && form.failedAfterSaving?.(),
+				() => false,
+			); // its note shows a later failure too
 		begun(form.title, answer, () => openForm({ ...form, begin: typed }));
 		form.done?.(answer, values);
 	};

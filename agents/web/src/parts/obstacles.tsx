@@ -1,11 +1,11 @@
 // What keeps a guest from another node. The nodes judge that with the check that drains and HA use.
 
-import type { Item, Result } from "../api";
+import { ask, type Item, type Result } from "../api";
 import { bytes } from "../numbers";
-import { guestPath, type Resource } from "../store";
+import { guestPath, nameOf, type Resource } from "../store";
 import { t } from "../texts";
 import { Failure, Obstacle } from "./dialog";
-import { useLoad } from "./load";
+import { useLoad, useResult } from "./load";
 import { useQuorum } from "./quorum";
 
 type Verdict = Required<Item<"/etcpve/nodes/*/*/*/placement">>;
@@ -24,6 +24,8 @@ const Sentences = ({ of, look }: { of: string[]; look: string }) => (
 
 /** The node's texts continue a sentence that begins with its name. */
 const about = (v: Verdict, texts: string[]) => texts.map((text) => `${v.node} ${text}.`);
+
+const obstaclesIn = (v: Verdict) => [...v["missing-storages"].map((id) => t("nodeLacksStorage", v.node, id)), ...about(v, v.obstacles)];
 
 /** What forbids a migration, or makes it slow. */
 export function MigrationObstacles({ of: g, target, mapsStorages }: { of: Resource; target: string; mapsStorages: boolean }) {
@@ -46,10 +48,24 @@ export function MigrationObstacles({ of: g, target, mapsStorages }: { of: Resour
 	);
 }
 
+/** How many guests of a selection are checked, with a request each. The task names what keeps any of the others. */
+const mostChecked = 50;
+
+/** The guests of a selection that cannot go to a node. The others still can, so this only warns. */
+export function BulkMigrationObstacles({ of, target }: { of: Resource[]; target: string }) {
+	const read = async (g: Resource) => ({ g, verdicts: await ask<Verdict[]>("GET", `/etcpve${guestPath(g)}/placement`) });
+	const { data = [], failure } = useResult(() => Promise.all(of.slice(0, mostChecked).map(read)));
+	const stays = data.flatMap(({ g, verdicts }) => {
+		const reasons = verdicts.filter((v) => v.node === target && target !== g.node).flatMap(obstaclesIn);
+		return reasons.length > 0 ? `${t("guestStays", nameOf(g))} ${reasons.join(" ")}` : [];
+	});
+	return failure ? <Failure of={failure} /> : <Sentences of={stays} look="alert warn" />;
+}
+
 /** Why HA could not start a guest on other nodes, if its own failed. */
 export function RecoveryObstacles({ of: g }: { of: Resource }) {
 	const { data = [], failure } = useVerdicts(g, true);
-	const reasons = data.flatMap((v) => [...v["missing-storages"].map((id) => t("nodeLacksStorage", v.node, id)), ...about(v, [...v.obstacles, ...v.warnings])]);
+	const reasons = data.flatMap((v) => [...obstaclesIn(v), ...about(v, v.warnings)]);
 	if (useQuorum().data?.essential?.includes(g.node)) reasons.unshift(t("noQuorumToRecover", g.node));
 	if (reasons.length === 0) return <Failure of={failure} />;
 	return (

@@ -5,7 +5,7 @@ import { bytes } from "../numbers";
 import { may } from "../rights";
 import { t, word } from "../texts";
 import { Buttons } from "./actions";
-import { openForm } from "./form";
+import { openForm, Setting, useEditor } from "./form";
 import { useLoad } from "./load";
 import { Meter } from "./state";
 import { sure } from "./task";
@@ -23,6 +23,21 @@ export function QuotaLeft({ pool }: { pool?: string }) {
 	const limits = useLimits(pool);
 	if (limits.length === 0) return null;
 	return <p class="quiet">{t("quotaLeft", limits.map((l) => `${nameOf(l, pool)}: ${amount(l, l.remaining)}`).join(" · "))}</p>;
+}
+
+/** A warning if a pool has less left of a resource than a change adds. The node decides, as others may free some meanwhile. */
+export function useQuotaWarning(pool: string | undefined, resource: string, more: number, storage?: string): string | undefined {
+	const exceeded = useLimits(pool).find((l) => l.resource === resource && (!l.storage || l.storage === storage) && more > Math.max(0, l.remaining ?? 0));
+	return exceeded && t("exceedsQuota", exceeded.poolid ?? "", amount(exceeded, exceeded.remaining));
+}
+
+/** The field for a guest's cores or memory. */
+export function QuotaSetting({ name, pool }: { name: "cores" | "memory"; pool?: string }) {
+	const { values, before } = useEditor();
+	const usage = ({ [name]: value = "", sockets }: typeof values) => Number(/\d+/.exec(value)?.[0]) * (name === "memory" ? 2 ** 20 : Number(sockets) || 1);
+	// What a guest has by default is not known here, so its first own value gets no warning.
+	const had = before.digest ? usage(before) : 0;
+	return <Setting name={name} help="" warning={useQuotaWarning(pool, name, usage(values) - had)} />;
 }
 
 /** The settings of quota.cfg that some limits come from. */

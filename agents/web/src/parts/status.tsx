@@ -1,5 +1,6 @@
 // What the agents report about a file.
 
+import { ask } from "../api";
 import { link } from "../router";
 import { nameOf, type Resource } from "../store";
 import { t } from "../texts";
@@ -10,6 +11,8 @@ export type Fact = { key: string; value: string };
 export type FileStatus = { state: string; facts?: Fact[]; pending?: Complaint[]; errors?: Complaint[] };
 
 export const configFile = (g: Resource) => `nodes/${g.node}/${g.type === "lxc" ? "lxc" : "qemu-server"}/${g.vmid}.conf`;
+
+export const readStatus = (path: string) => ask<FileStatus>("GET", "/etcpve/status", { path });
 
 /** The status of a file; "" is not read. */
 export const useStatus = (path: string, seconds = 5) => useLoad<FileStatus>(path && "/etcpve/status", { path }, seconds).data;

@@ -11,11 +11,10 @@ import { Radios } from "../parts/controls";
 import { isOn } from "../parts/field";
 import { type Editor, openForm, Part, Setting, useEditor, usePlaced } from "../parts/form";
 import { useResult } from "../parts/load";
+import { PoolSetting, placeOfNewGuest, showNewGuest } from "../parts/new-guest";
 import { checkPassword, NewPassword } from "../parts/password";
-import { QuotaLeft } from "../parts/quota";
+import { QuotaLeft, QuotaSetting } from "../parts/quota";
 import { newDisk } from "../parts/volumes";
-import { freePaths } from "../rights";
-import { go } from "../router";
 import type { Properties } from "../schema";
 import { diskContent, nameOf, onlineNodes, snapshot } from "../store";
 import { t } from "../texts";
@@ -41,9 +40,7 @@ const contextOf = (rules: Properties, storage: string): model.Context => ({ rule
 
 export async function create(kind: "qemu" | "lxc", node = onlineNodes()[0] ?? "") {
 	const method = `POST /nodes/{node}/${kind}`;
-	const [next, [bridge], rules] = await Promise.all([ask("GET", "/cluster/nextid"), bridgesOn(node), schema(method)]);
-	// A user who may create guests only in a pool, or only one VMID, begins with that.
-	const [, place, allowed = ""] = /^\/(vms|pool)\/(.+)/.exec(freePaths()?.[0] ?? "") ?? [];
+	const [place, [bridge], rules] = await Promise.all([placeOfNewGuest(), bridgesOn(node), schema(method)]);
 	const storage = firstStorage(kind, node);
 	await openForm({
 		title: t(kind === "lxc" ? "createCT" : "createVM"),
@@ -54,14 +51,13 @@ export async function create(kind: "qemu" | "lxc", node = onlineNodes()[0] ?? ""
 			...(kind === "lxc" ? containerPresets(storage) : model.newVM(contextOf(rules, storage))),
 			net0: bridge ? `${cards[kind]},bridge=${bridge},firewall=1` : "",
 			node,
-			vmid: place === "vms" ? allowed : String(next),
-			pool: place === "pool" ? allowed : "",
+			...place,
 		},
 		check: checkPassword,
 		extra: ({ pool }) => <QuotaLeft pool={pool} />,
 		prepare: kind === "qemu" ? (values, vm) => ({ boot: model.bootOrder(vm), ...values }) : undefined,
 		verb: t("create"),
-		done: (_, { vmid = "" }) => go("guest", vmid),
+		done: (task, { vmid }) => showNewGuest(task, vmid),
 	});
 }
 
@@ -70,7 +66,7 @@ const General = ({ name }: { name: string }) => (
 		<Setting name={name} help="" />
 		<Setting name="vmid" />
 		<Setting name="node" choices={onlineNodes().map((n) => choice(n))} />
-		<Setting name="pool" help="" />
+		<PoolSetting />
 		<Setting name="tags" help="" long />
 	</Part>
 );
@@ -115,9 +111,9 @@ function Container({ values, set }: Editor) {
 				<Setting name="features.nesting" />
 			</Part>
 			<Part title="resources">
-				<NewVolume name="rootfs" kind="lxc" node={node} />
-				<Setting name="cores" help="" />
-				<Setting name="memory" help="" />
+				<NewVolume name="rootfs" kind="lxc" node={node} pool={values.pool} />
+				<QuotaSetting name="cores" pool={values.pool} />
+				<QuotaSetting name="memory" pool={values.pool} />
 				<Setting name="swap" help="" />
 			</Part>
 			<Network kind="lxc" card={cards.lxc} />
@@ -136,12 +132,22 @@ function VM({ values, set, get, rules }: Editor) {
 	const isWindows = model.isWindows(values.ostype);
 	const disk = (key: string, i: number) => (
 		<div class="fields device" key={i}>
-			<NewVolume name={key} {...where} along={i === 0 ? (from, to) => model.followingSystemDisk(context, values, from, to) : undefined} />
+			<NewVolume name={key} {...where} pool={values.pool} along={i === 0 ? (from, to) => model.followingSystemDisk(context, values, from, to) : undefined} />
 			<Bus name={key} move={(bus) => set(model.onBus(context, values, key, bus))} />
 			<DiskSwitches name={key} />
 		</div>
 	);
 	usePlaced("scsi0", "sata0", "virtio0", "ide0", "ide2", "efidisk0", "tpmstate0");
+	// A clone has the hardware of its template.
+	if (source === "template")
+		return (
+			<>
+				<General name="name" />
+				<Part title="system">
+					<Source context={context} />
+				</Part>
+			</>
+		);
 	return (
 		<>
 			<General name="name" />
@@ -195,8 +201,8 @@ function VM({ values, set, get, rules }: Editor) {
 				</Part>
 			)}
 			<Part title="cpuAndMemory">
-				<Setting name="cores" help="" />
-				<Setting name="memory" help="" />
+				<QuotaSetting name="cores" pool={values.pool} />
+				<QuotaSetting name="memory" pool={values.pool} />
 				<Setting name="cpu.cputype" help={t("cpuTypeHelp")} />
 			</Part>
 			<Part title="disks">
@@ -224,8 +230,9 @@ function Source({ context }: { context: model.Context }) {
 	const templates = snapshot().resources?.filter((r) => r.type === "qemu" && r.template) ?? [];
 	const sources = named("source", ["iso", disk && "image", templates.length > 0 && "template"].filter(Boolean).join(" "));
 	const cloneOf = (id: string) => {
+		const { name = "", vmid: newid = "", pool = "" } = values;
 		close();
-		for (const g of templates) if (g.id === id) void perform({ name: t("clone"), act: () => clone(g) });
+		for (const g of templates) if (g.id === id) void perform({ name: t("clone"), act: () => clone(g, { name, newid, pool }) });
 	};
 	return (
 		<>

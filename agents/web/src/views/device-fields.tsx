@@ -9,9 +9,10 @@ import { Field, Switch } from "../parts/field";
 import { Setting, Settings, type Typed, useEditor, usePlaced } from "../parts/form";
 import { once, useLoad } from "../parts/load";
 import { gatewayWarning } from "../parts/mistake";
+import { useQuotaWarning } from "../parts/quota";
 import { formatOn, useVolumes, type Volume } from "../parts/volumes";
 import { may } from "../rights";
-import { diskContent, useStore } from "../store";
+import { diskContent, snapshot, useStore } from "../store";
 import { labelOf, t } from "../texts";
 import { Arrival } from "./arrival";
 
@@ -21,18 +22,29 @@ type NewVolumeProps = Where & {
 	name: string;
 	sized?: boolean;
 	label?: string;
+	/** The pool whose quota it counts toward. */
+	pool?: string;
+	/** High availability looks after its guest. */
+	isManaged?: boolean;
 	/** What else changes with its storage. */
 	along?: (from: string, to: string) => Typed;
 };
 
+/** What it means for a guest under high availability to have a disk on a storage. */
+export function unsharedWarning(storage = ""): string | undefined {
+	const isLocal = snapshot().resources?.some((s) => s.type === "storage" && s.storage === storage && !s.shared);
+	return isLocal ? t("storageIsNotShared", storage) : undefined;
+}
+
 /** The storage and the size of a volume that is to be allocated. Sized is false where the size is not the user's choice. */
-export function NewVolume({ name, kind, node, sized = true, label, along }: NewVolumeProps) {
+export function NewVolume({ name, kind, node, sized = true, label, pool, isManaged, along }: NewVolumeProps) {
 	const { get, set, errors } = useEditor();
 	const path = `${name}.${kind === "lxc" ? "volume" : "file"}`;
 	usePlaced(path, `${name}.import-from`);
 	const storages = storagesFor(useStore((s) => s.resources) ?? [], { node, content: diskContent(kind) });
 	const [storage = "", size = ""] = get(path).split(":");
 	const hasFormat = kind === "qemu" && size !== "cloudinit";
+	const warning = useQuotaWarning(pool, "disk", Number(size) * 2 ** 30, storage);
 	const choose = (id: string) => set({ ...along?.(storage, id), [path]: `${id}:${size}`, ...(hasFormat && { [`${name}.format`]: formatOn(id) }) });
 	useLayoutEffect(() => {
 		if (storages[0] && !storages.some((s) => s.value === storage)) choose(storages[0].value);
@@ -44,6 +56,7 @@ export function NewVolume({ name, kind, node, sized = true, label, along }: NewV
 				label={label ?? t("storage")}
 				help={storages.length === 0 ? t("noStorage") : ""}
 				error={errors[name]}
+				warning={isManaged ? unsharedWarning(storage) : undefined}
 				rule={{}}
 				choices={{ [`${name}:storage`]: storages }}
 				value={storage}
@@ -54,6 +67,7 @@ export function NewVolume({ name, kind, node, sized = true, label, along }: NewV
 					name={`${name}:size`}
 					label={labelOf("diskSize")}
 					help={get(`${name}.import-from`) ? t("imageSizeHelp") : undefined}
+					warning={warning}
 					rule={{ type: "number", minimum: 0.001 }}
 					value={size}
 					set={(now) => set({ [path]: `${storage}:${now}` })}
@@ -207,7 +221,7 @@ function useBridgeWarning(bridge: string): string | undefined {
 	const { node } = useContext(FormSubject);
 	const bridges = useLoad<Result<"/nodes/*/network">>(node ? at`/nodes/${node}/network` : "", { type: "any_bridge" }, once).data;
 	if (!bridge) return t("withoutBridge");
-	return bridges && !bridges.some((b) => b.iface === bridge) ? t("notOnNode", bridge) : undefined;
+	return bridges && !bridges.some((b) => b.iface === bridge) ? t("bridgeIsNotListed", bridge) : undefined;
 }
 
 /** Why a guest with a VLAN tag would not start. */

@@ -11,12 +11,14 @@ import { Obstacle, show } from "../parts/dialog";
 import { openForm, Part, Setting, Settings } from "../parts/form";
 import { once, useLoad, useResult } from "../parts/load";
 import { showText } from "../parts/log";
+import { PoolSetting, placeOfNewGuest } from "../parts/new-guest";
+import { PreviewObstacle, preview } from "../parts/preview";
 import { Section } from "../parts/register";
 import { type Column, Table } from "../parts/table";
 import { removeVolume } from "../parts/volume-removal";
 import { allBackups, type Backup, type Volume } from "../parts/volumes";
 import { may } from "../rights";
-import { diskContent, guestPath, isUp, nameOf, type Resource, snapshot, useStore } from "../store";
+import { diskContent, guestOf, guestPath, isUp, nameOf, type Resource, snapshot, useStore } from "../store";
 import { labelOf, t } from "../texts";
 import { verifyOffer } from "./datastore";
 
@@ -40,6 +42,8 @@ async function restore(node: string, b: Volume, over?: Resource) {
 		extra: (values) => (
 			<>
 				{over && isUp(over) && <Obstacle>{t("stopBeforeRestore", nameOf(over))}</Obstacle>}
+				{over && <Protection of={over} />}
+				{kind === "qemu" && !values.storage && <MissingStorages node={node} backup={b.volid} usable={storagesOn(values.node).map((s) => s.value)} />}
 				{over && !!b.former && <p class="alert bad">{t("restoresFormer", over.vmid ?? "", nameOf(over))}</p>}
 				{over?.type === "qemu" && <DetachedDisks of={over} backup={b.volid} />}
 				{kind === "lxc" && <ContainerVolumes node={node} backup={b.volid} storage={values.storage ?? ""} />}
@@ -48,6 +52,7 @@ async function restore(node: string, b: Volume, over?: Resource) {
 		body: ({ values, set }) => (
 			<Part>
 				{!over && <Setting name="vmid" />}
+				{!over && <PoolSetting />}
 				{!over && readers.length > 1 && (
 					<Setting name="node" choices={readers.map((s) => choice(s.node))} set={(target) => set({ node: target, storage: storageOn(target) })} />
 				)}
@@ -56,7 +61,7 @@ async function restore(node: string, b: Volume, over?: Resource) {
 			</Part>
 		),
 		fixed: over ? { ...source, vmid: over.vmid, force: 1 } : source,
-		begin: over ? { storage } : { node, storage, vmid: String(await ask("GET", "/cluster/nextid")), unique: "1" },
+		begin: over ? { storage } : { node, storage, ...(await placeOfNewGuest(guestOf(b.vmid)?.pool)), unique: "1" },
 		verb: t("restore"),
 		bad: !!over,
 	});
@@ -66,6 +71,19 @@ async function restore(node: string, b: Volume, over?: Resource) {
 function useBackedUpSettings(node: string, backup: string): Config | undefined {
 	const text = useLoad<string>(at`/nodes/${node}/vzdump/extractconfig`, { volume: backup }, once).data;
 	return text && Object.fromEntries(text.split("\n").map((line) => line.split(/: (.*)/)));
+}
+
+function Protection({ of: g }: { of: Resource }) {
+	const found = useResult(() => preview(g, "destroy")).data;
+	return found?.protected ? <PreviewObstacle of={g} preview={found} /> : null;
+}
+
+/** The storages that a VM's disks were on, and that the user cannot choose on the node. */
+function MissingStorages({ node, backup, usable }: { node: string; backup: string; usable: string[] }) {
+	const saved = useBackedUpSettings(node, backup) ?? {};
+	const disks = Object.keys(saved).filter((key) => isDrive(key) && !isCD(saved[key]) && !notBackedUp(saved).includes(key));
+	const missing = new Set(disks.flatMap((key) => /^([\w.-]+):/.exec(saved[key] ?? "")?.[1] ?? []).filter((storage) => !usable.includes(storage)));
+	return missing.size > 0 ? <p class="alert warn">{t("backupStoragesMissing", [...missing].join(", "))}</p> : null;
 }
 
 /** The disks of a VM that a backup has no data for. */

@@ -24,12 +24,12 @@ import { Ordered } from "../parts/controls";
 import { type Editor, type Form, Part, Setting, Settings, type Typed, useEditor } from "../parts/form";
 import { checkPassword, NewPassword } from "../parts/password";
 import { PreviewObstacle, preview } from "../parts/preview";
-import { QuotaLeft } from "../parts/quota";
+import { QuotaLeft, QuotaSetting } from "../parts/quota";
 import { configFile, useBackedUpMountPoints } from "../parts/status";
 import { formatOn, newDisk } from "../parts/volumes";
 import { diskContent, nameOf, type Resource, snapshot } from "../store";
 import { labelOf, t } from "../texts";
-import { Addresses, Bus, Card, DiskSwitches, DiskTuning, ExistingVolume, Medium, NewVolume, VolumeSetting } from "./device-fields";
+import { Addresses, Bus, Card, DiskSwitches, DiskTuning, ExistingVolume, Medium, NewVolume, unsharedWarning, VolumeSetting } from "./device-fields";
 import { Passthrough } from "./passthrough";
 
 const memoryKeys = ["memory", "balloon", "swap", "shares", "hugepages", "allow-ksm"];
@@ -80,7 +80,7 @@ function formOf(g: Resource, key: string, value: string): Partial<Form> {
 		return {
 			...layout(memoryKeys, ({ values, errors }) => (
 				<Part>
-					<Setting name="memory" help="" />
+					<QuotaSetting name="memory" pool={g.pool} />
 					<Setting name="balloon" help={t("balloonHelp")} error={balloonMistake(values) ?? errors.balloon} />
 					<Setting name="swap" help="" />
 				</Part>
@@ -91,7 +91,8 @@ function formOf(g: Resource, key: string, value: string): Partial<Form> {
 		return {
 			...layout(cpuKeys, () => (
 				<Part>
-					<Settings names="cores sockets" />
+					<QuotaSetting name="cores" pool={g.pool} />
+					<Setting name="sockets" />
 					<Setting name="cpu.cputype" help={t("cpuTypeHelp")} />
 					<Settings names="cpulimit cpuunits" />
 				</Part>
@@ -157,7 +158,12 @@ export async function editSetting(g: Resource, key: string, draft?: string) {
 	await configure(g, values, { title, extra, ...formOf(g, key, value), ...(draft !== undefined && { begin: { [key]: draft }, verb: t("add") }) });
 }
 
-const firstStorage = (g: Resource) => storagesFor(snapshot().resources ?? [], { node: g.node, content: diskContent(g.type) })[0]?.value ?? "";
+/** The storage for a guest's new volume: that of its system disk, so that it can still go wherever it could, or else the node's first. */
+function usualStorage(g: Resource, values: Typed): string {
+	const usable = storagesFor(snapshot().resources ?? [], { node: g.node, content: diskContent(g.type) }).map((s) => s.value);
+	const disks = ["rootfs", ...bootDevices(values), ...Object.keys(values).sort()].filter((key) => (isDrive(key) || isMount(key)) && !isCD(values[key]));
+	return disks.map((key) => values[key]?.split(":")[0] ?? "").find((storage) => usable.includes(storage)) ?? usable[0] ?? "";
+}
 
 /** The bus of a disk that a VM gets, and whether it boots from that disk. */
 function BusAndBoot({ name }: { name: string }) {
@@ -190,7 +196,7 @@ async function addDisk(g: Resource) {
 		return (
 			<>
 				<Part>
-					<NewVolume name={key} kind="qemu" node={g.node} sized={!image} />
+					<NewVolume name={key} kind="qemu" node={g.node} pool={g.pool} isManaged={!!g.hastate} sized={!image} />
 					<BusAndBoot name={key} />
 					<VolumeSetting
 						name="image"
@@ -214,7 +220,7 @@ async function addDisk(g: Resource) {
 		title: labelOf("scsi0"),
 		body,
 		wide: true,
-		begin: { [freeKey(values, "scsi")]: newDisk("qemu", firstStorage(g), "32") + options },
+		begin: { [freeKey(values, "scsi")]: newDisk("qemu", usualStorage(g, values as Typed), "32") + options },
 		verb: t("add"),
 	});
 }
@@ -256,7 +262,7 @@ export async function attach(g: Resource, volume: string) {
 async function allocate(g: Resource, key: string, volume: string, options = "") {
 	const body = () => (
 		<Part>
-			<NewVolume name={key} kind={g.type} node={g.node} sized={isMount(key)} />
+			<NewVolume name={key} kind={g.type} node={g.node} pool={g.pool} isManaged={!!g.hastate} sized={isMount(key)} />
 			{isMount(key) ? <MountOptions of={g} name={key} /> : <Settings of={key} names="efitype pre-enrolled-keys version" />}
 		</Part>
 	);
@@ -284,7 +290,7 @@ export function additions(g: Resource, values: Typed, fits: (key: string) => boo
 		const key = freeKey(values, device);
 		return fits(key) && { name, act: () => act(key) };
 	};
-	const storage = firstStorage(g);
+	const storage = usualStorage(g, values);
 	return [
 		offer("scsi", () => addDisk(g)),
 		offer("mp", (key) => allocate(g, key, `${storage}:8`, ",backup=1")),
@@ -324,9 +330,16 @@ const moving = (g: Resource) => (g.type === "lxc" ? "volume" : "disk");
 
 export async function moveDisk(g: Resource, disk: string) {
 	const config = await readConfig(g);
-	const body = ({ set }: Editor) => (
+	const body = ({ values, set }: Editor) => (
 		<Part>
-			<Setting name="storage" label={labelOf("targetstorage")} required help="" set={(storage) => set({ storage, format: formatOn(storage) })} />
+			<Setting
+				name="storage"
+				warning={g.hastate && unsharedWarning(values.storage)}
+				label={labelOf("targetstorage")}
+				required
+				help=""
+				set={(storage) => set({ storage, format: formatOn(storage) })}
+			/>
 			<Settings names="format bwlimit" />
 			<Setting name="delete" label={t("deleteSource")} help={t("deleteSourceHelp")} />
 		</Part>

@@ -4,9 +4,9 @@ import { ask, fill } from "../api";
 import { storagesFor } from "../parts/choices";
 import { textOf } from "../parts/codec";
 import { openForm, Part, Setting } from "../parts/form";
+import { placeOfNewGuest, showNewGuest } from "../parts/new-guest";
 import type { Row } from "../parts/register";
 import { formatOn, type Volume } from "../parts/volumes";
-import { go } from "../router";
 import { type Resource, snapshot } from "../store";
 import { t } from "../texts";
 
@@ -49,7 +49,7 @@ function drives(found: Metadata, storage: string, format: string, bus: string, b
 /** Puts all disks on one storage, and asks for a bridge for each network of the source. */
 export async function importGuest(s: Resource, v: Volume) {
 	const metadata = fill("/nodes/{node}/storage/{storage}/import-metadata", s);
-	const [found, vmid] = await Promise.all([ask<Metadata>("GET", metadata, { volume: v.volid }), ask("GET", "/cluster/nextid")]);
+	const [found, place] = await Promise.all([ask<Metadata>("GET", metadata, { volume: v.volid }), placeOfNewGuest()]);
 	const firstStorage = storagesFor(snapshot().resources ?? [], { node: s.node, content: "vm-vol" })[0]?.value;
 	const networkOf = (card: string) => found.networks?.[card] ?? "";
 	const networks = [...new Set(Object.keys(found.net ?? {}).map(networkOf))];
@@ -69,7 +69,7 @@ export async function importGuest(s: Resource, v: Volume) {
 				<Differences of={found.warnings ?? []} />
 			</>
 		),
-		fields: ["vmid", "name", "cores", "memory", "diskStorage", "diskBus", "scsihw", ...networks.map(fieldOf)],
+		fields: ["vmid", "name", "pool", "cores", "memory", "diskStorage", "diskBus", "scsihw", ...networks.map(fieldOf)],
 		labels: {
 			diskStorage: t("storage"),
 			diskBus: t("bus"),
@@ -81,7 +81,7 @@ export async function importGuest(s: Resource, v: Volume) {
 			...Object.fromEntries(networks.map((network) => [fieldOf(network), { optional: 1, format: "bridge" }])),
 		},
 		content: "vm-vol",
-		begin: Object.fromEntries(Object.entries({ ...found["create-args"], vmid, diskStorage: firstStorage }).map(([key, value]) => [key, textOf(value)])),
+		begin: Object.fromEntries(Object.entries({ ...found["create-args"], ...place, diskStorage: firstStorage }).map(([key, value]) => [key, textOf(value)])),
 		prepare: ({ diskStorage, diskBus, ...values }, { diskFormat }) => {
 			const usual = formatOn(textOf(diskStorage));
 			const { all, boot } = drives(found, textOf(diskStorage), usual && (diskFormat || usual), textOf(diskBus), textOf(values.boot));
@@ -96,6 +96,6 @@ export async function importGuest(s: Resource, v: Volume) {
 			return values;
 		},
 		verb: t("import"),
-		done: (_, { vmid = "" }) => go("guest", vmid),
+		done: (task, { vmid }) => showNewGuest(task, vmid),
 	});
 }

@@ -1,16 +1,17 @@
 // The form of a storage, with the fields that its type takes.
 
 import { useLayoutEffect } from "preact/hooks";
+import { ask } from "../api";
 import { choice, listOf, named } from "../parts/choices";
 import { Ticks } from "../parts/controls";
 import { isOn } from "../parts/field";
-import { type Editor, Part, Setting, Settings } from "../parts/form";
+import { type Editor, Part, Setting, Settings, type Typed } from "../parts/form";
 import { useResult } from "../parts/load";
 import { Retention } from "../parts/retention";
 import { usedBy } from "../parts/volumes";
 import type { Properties } from "../schema";
 import { snapshot } from "../store";
-import { t, word } from "../texts";
+import { t, valueName, word } from "../texts";
 
 /** For each type, the fields that say where it is. */
 const types: Record<string, string> = {
@@ -35,9 +36,16 @@ const types: Record<string, string> = {
 
 export const usualContent = (rules: Properties | undefined, type: string) => rules?.content?.contents?.[type]?.default.join(",") ?? "";
 
-/** The guests that may lose their volumes when a storage is disabled, or loses nodes or kinds of content. */
-function Users({ of }: { of: string }) {
-	const text = useResult(() => usedBy(of), of).data;
+/** A sentence that names the backup jobs which write to a storage; "" if there are none, or the user may not see them. */
+async function jobsThatNeed(storage: string): Promise<string> {
+	const all = await ask<Typed[]>("GET", "/cluster/backup").catch(() => []);
+	const names = all.filter((job) => job.storage === storage).map((job) => `${valueName("kind", "job")} ${job.comment ?? job.id}`);
+	return names.length > 0 ? t("removalBreaks", names.join(", ")) : "";
+}
+
+/** The guests or jobs that a storage may fail when it is disabled, or loses nodes or kinds of content. */
+function Users({ of, find }: { of: string; find: (storage: string) => Promise<string> }) {
+	const text = useResult(() => find(of), of).data;
 	return text ? <p class="alert warn">{text}</p> : null;
 }
 
@@ -50,6 +58,7 @@ export function StorageFields({ values, before, set, rules }: Editor) {
 	const lacks = (now: string, was?: string) => listOf(was).some((one) => !listOf(now).includes(one));
 	const losesNodes = !!values.nodes && (!before.nodes || lacks(values.nodes, before.nodes));
 	const isNarrowed = lacks(holds, before.content || usualContent(rules, type)) || losesNodes || (isOn(values.disable) && !isOn(before.disable));
+	const losesBackups = isNarrowed && (!holds.includes("backup") || isOn(values.disable));
 	const nodes =
 		snapshot()
 			.resources?.filter((r) => r.type === "node")
@@ -93,7 +102,8 @@ export function StorageFields({ values, before, set, rules }: Editor) {
 					/>
 				)}
 			</Part>
-			{before.type && isNarrowed && <Users of={before.storage ?? ""} />}
+			{before.type && isNarrowed && <Users of={before.storage ?? ""} find={usedBy} />}
+			{before.type && losesBackups && <Users of={before.storage ?? ""} find={jobsThatNeed} />}
 			{holds.includes("backup") && <Retention help={t("retentionOfStorage")} />}
 		</>
 	);

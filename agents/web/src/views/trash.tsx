@@ -7,6 +7,7 @@ import { many } from "../parts/bulk";
 import { confirm, showPanel } from "../parts/dialog";
 import { Facts } from "../parts/facts";
 import { useLoad } from "../parts/load";
+import { hasFreeVMID } from "../parts/new-guest";
 import { Section, Sheet } from "../parts/register";
 import { type Column, Table } from "../parts/table";
 import { sure } from "../parts/task";
@@ -19,7 +20,7 @@ import { t, valueName } from "../texts";
 type Entry = Item<"/etcpve/trash"> & { vmid: number; entry: string; reason: string; node: string };
 type Scope = { pool?: string };
 
-const nameOf = (e: Entry) => `${e.vmid} ${e.name ?? ""}`.trim();
+const nameOf = (e: Entry) => (e.reason === "volume" ? guestName(e.vmid) : `${e.vmid} ${e.name ?? ""}`.trim());
 const listed = (volumes?: string) => volumes?.replaceAll(",", ", ") || "–";
 const expiryOf = (e: Entry) => (e.expires ? ago(e.expires) : t("never"));
 
@@ -35,7 +36,7 @@ const restore = (e: Entry) =>
 		to: nameOf(e),
 		name: t("restore"),
 		text: restoreText(e),
-		obstacle: e["vmid-taken"] ? t("vmidIsTakenSince", guestName(e.vmid)) : e.obstacle,
+		obstacle: e["vmid-taken"] ? t(guestOf(e.vmid) && hasFreeVMID() ? "vmidIsTakenSince" : "vmidIsTakenAskAdministrator", guestName(e.vmid)) : e.obstacle,
 		mild: !e.missing,
 		call: ["POST", pathOf(e), { entry: e.entry }],
 		done: () => {
