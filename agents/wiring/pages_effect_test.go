@@ -194,6 +194,8 @@ func (v *visitor) restoresFromTrash() {
 	v.must(os.Remove(v.tree.Path(file)))
 	v.does("#/trash", "131 tuned: Restore", "?vm-131-disk-0", "Restore", ".")
 	v.saved(file, before)
+	v.until(`location.hash === "#/guest/131"`)
+	v.does("#/trash", "?Erased automatically")
 	v.until(`all("tbody tr").every((row) => !row.innerText.includes("131 tuned"))`)
 	v.must(os.Remove(v.tree.Path(file)))
 	v.does("131 tuned: Erase", "proof=131", "Erase", ".")
