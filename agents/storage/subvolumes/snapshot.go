@@ -60,18 +60,29 @@ func snapshotOne(from, to string) error {
 	return withOpen(from, func(f *os.File) error { return changeEntry(createSnapshot, to, f.Fd()) })
 }
 
+// SnapshotUnlessNested calls take, which creates a plain snapshot, and reports whether that snapshot is complete.
+// If the subvolume has others inside it, no snapshot is left.
+func SnapshotUnlessNested(ctx context.Context, from, to string, take func() error) (isTaken bool, err error) {
+	if MayHaveNested(from) {
+		return false, nil
+	}
+	if err := take(); err != nil {
+		return false, err
+	}
+	if MayHaveNested(from) {
+		return false, Delete(ctx, to)
+	}
+	return true, nil
+}
+
 // snapshotTree takes writable snapshots of a subvolume and of those inside it. If there are any, it marks all.
 func snapshotTree(ctx context.Context, from, to string) error {
-	if !MayHaveNested(from) {
-		if err := snapshotOne(from, to); err != nil {
-			return err
-		}
-		if !MayHaveNested(from) {
-			return nil
-		}
-		if err := Delete(ctx, to); err != nil {
-			return err
-		}
+	isTaken, err := SnapshotUnlessNested(ctx, from, to, func() error { return snapshotOne(from, to) })
+	if err != nil {
+		return err
+	}
+	if isTaken {
+		return nil
 	}
 	fd, err := unix.OpenTree(unix.AT_FDCWD, from, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC) // without the mounts inside it
 	if err != nil {

@@ -25,17 +25,16 @@ func (p Plugin) Snapshot(ctx context.Context, c *storage.Config, v storage.Volum
 	if _, err := os.Lstat(path + "@" + name); !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("snapshot '%s' of '%s' already exists", name, v.Name)
 	}
-	mayHaveNested := func() bool { return v.Format == storage.Subvol && subvolumes.MayHaveNested(path) }
-	if !mayHaveNested() {
-		if err := p.btrfs(ctx, "subvolume", "snapshot", "-r", path, path+"@"+name); err != nil {
-			return err
-		}
-		if !mayHaveNested() {
-			return nil
-		}
-		if err := subvolumes.Delete(ctx, path+"@"+name); err != nil { // it would lack the nested ones
-			return err
-		}
+	take := func() error { return p.btrfs(ctx, "subvolume", "snapshot", "-r", path, path+"@"+name) }
+	if v.Format != storage.Subvol {
+		return take()
+	}
+	isTaken, err := subvolumes.SnapshotUnlessNested(ctx, path, path+"@"+name, take)
+	if err != nil {
+		return err
+	}
+	if isTaken {
+		return nil
 	}
 	return p.staged(ctx, path+"@"+name, func(stage string) error {
 		if err := subvolumes.Snapshot(ctx, p.Run, path, stage); err != nil {
