@@ -28,7 +28,7 @@ func (n Node) ask(ctx context.Context, c *cli.Call, below string) (any, error) {
 func Version(n Node) *cli.Tool {
 	return &cli.Tool{Name: "pveversion", Summary: "show the version of a node", Commands: []cli.Command{{
 		Summary: "Show the Proxmox VE release that this node is compatible with, the etcpve build and the running kernel.", Run: n.version,
-		Options: schema.Keys{"verbose": schema.Bool().Help("Also list the versions of related packages.")},
+		Options: schema.Keys{"verbose": schema.Bool().Help("Also list the versions of etcpve and of related packages.")},
 	}}}
 }
 
@@ -45,7 +45,7 @@ func (n Node) version(ctx context.Context, c *cli.Call) error {
 	own, kernel := packages[0], unix.ByteSliceToString(system.Release[:])
 	text := fmt.Sprintf("pve-manager/%s (running kernel: %s)\n", own["ManagerVersion"], kernel)
 	if c.Bool("verbose") {
-		text = fmt.Sprintf("pve-manager: %s (running version: %s)\nkernel: %s\n", own["Version"], own["ManagerVersion"], kernel)
+		text = fmt.Sprintf("pve-manager: %s (running version: %s)\netcpve: %s\nkernel: %s\n", own["Version"], own["ManagerVersion"], cli.Built().Version, kernel)
 		for _, p := range packages[1:] {
 			text += fmt.Sprintf("%s: %s\n", p["Package"], p["Version"])
 		}

@@ -24,7 +24,7 @@ func TestThisMachineIsDescribed(t *testing.T) {
 		args, want string
 	}{
 		{Version(n), "", `^pve-manager/9\.\d+\.\d+/\w+ \(running kernel: \d\S+\)\n$`},
-		{Version(n), "-v", `^pve-manager: 9\S+ \(running version: \S+\)\n(?s:.*)\nqemu-utils: \d`},
+		{Version(n), "-v", `^pve-manager: 9\S+ \(running version: \S+\)\netcpve: ` + regexp.QuoteMeta(cli.Built().Version) + `\n(?s:.*)\nqemu-utils: \d`},
 		{Report(n), "", `==== node n1 ====(?s:.*)\nLinux `},
 	} {
 		var out strings.Builder
