@@ -21,7 +21,7 @@ var removableKinds = map[string]format.Kind{
 }
 
 func (d domain) dependantsMethod() method.Method {
-	return method.Method{At: "GET /etcpve/dependants", Text: "List what names an object, and what the object's removal would do to each.", Do: d.dependants,
+	return method.Method{At: "GET /etcpve/dependants", Text: "List the entries that refer to an object, and how its removal would affect them.", Do: d.dependants,
 		Columns: "file owner key effect", Keys: schema.Keys{
 			"kind": schema.Choice(slices.Sorted(maps.Keys(removableKinds))...).Must().Help("The kind of the object."),
 			"id":   schema.Text().Long(128).Must().Help("The name of the object. That of an HA resource is its VMID."),

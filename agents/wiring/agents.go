@@ -352,7 +352,7 @@ func newFlags(p *env) *flag.FlagSet {
 
 func usage() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "usage: pveagent [FLAGS] all|AGENT[,AGENT] [FLAGS]\n       pveagent [FLAGS] process PROCESS [FLAGS]\n       pveagent [FLAGS] TOOL ARGUMENTS...\n       pveagent completion TOOL [bash|zsh]\n       pveagent guests start|stop\n"+
+	fmt.Fprintf(&b, "usage: pveagent [FLAGS] all|AGENT[,AGENT] [FLAGS]\n       pveagent [FLAGS] process PROCESS [FLAGS]\n       pveagent [FLAGS] TOOL ARGUMENTS...\n       pveagent completion TOOL [bash|fish|zsh]\n       pveagent guests start|stop\n"+
 		"       pveagent ha-switch start|stop lrm|crm\n       pveagent network-boot\n\n"+
 		"agents: %s\ntools:  %s pve-ha-simulator\n\n",
 		strings.Join(slices.Sorted(maps.Keys(agents())), " "), strings.Join(slices.Sorted(maps.Keys(tools)), " "))

@@ -5,8 +5,8 @@
 // a commit on this node, by any means, never reads an older state. The kernel's caches cannot promise
 // that, because they learn of a commit after it is visible.
 //
-// What is cached is checked against Stamps, which costs no request. What is not is fetched by its path,
-// with one ioctl on File.
+// A cached entry is validated against Stamps, which pmxcfs shares in memory, so a hit costs no request.
+// A miss fetches the entry by its path, with one ioctl on File.
 package treecache
 
 import (
