@@ -127,7 +127,6 @@ func (v *visitor) remembersAFailover() {
 	v.does("#/backupJobs", "nightly: Run now", "?their node is offline: 103 mail.", "Run now", "?skipped guest 103")
 	v.savesPictures("skipped-guests")
 	v.does("#/highAvailability", "?n3 failed, and was cut off", "?104 wiki was recovered from n3 to n", "!old timestamp")
-	v.script(`document.querySelector('[aria-label="Past failures"]').scrollIntoView()`)
 	v.savesPictures("failover")
 	v.onNode(1, "pveagent ha-manager remove vm:104 && pveagent ha-manager remove vm:106")
 }
