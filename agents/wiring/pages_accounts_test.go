@@ -18,6 +18,7 @@ func TestAccountsInTheBrowser(t *testing.T) {
 	v.part("realm", (*visitor).testsARealm)
 	v.part("lock", (*visitor).unlocksAFactor)
 	v.part("undo", (*visitor).knowsWhatAnUndoLacks)
+	v.part("grant", (*visitor).grantsTheTemplatesStorage)
 	v.part("problem", (*visitor).namesAFailedJob)
 	v.part("pool user", (*visitor).servesAPoolUser)
 }
@@ -77,6 +78,18 @@ func (v *visitor) knowsWhatAnUndoLacks() {
 	v.does("Cancel", "#/permissions/users")
 	v.acts(visitorName, "Remove")
 	v.does("?You are logged in as "+visitorName, "Cancel")
+}
+
+func (v *visitor) grantsTheTemplatesStorage() {
+	v.onNode(1, `pveagent pvesm add dir molds --path /run/etcpve/molds --content images && pveagent pveum pool add golden && pveagent pveum user add dora@pve &&
+		pveagent qm create 900 --name mold --pool golden --scsi0 molds:0.001,format=qcow2 && pveagent qm template 900`)
+	v.does("#/pools", "Pools: Give a user a pool", "who=dora@pve", "poolid=ops", "templates=golden")
+	v.until(`all("[name='storages:molds']")[0].checked`)
+	v.does("storages:molds=0", "?The templates are on molds.")
+	v.savesPictures("grant")
+	v.does("storages:molds=1", "!The templates are on", "Give", ".")
+	v.saved("user.cfg", "/storage/molds:dora@pve:PVEDatastoreUser")
+	v.onNode(1, "pveagent qm destroy 900 && pveagent pvesm remove molds") // or it would hide the history of storage.cfg from other users
 }
 
 // servesAPoolUser has her mistype her password, give a token its rights, read why a backup fails, and log out.

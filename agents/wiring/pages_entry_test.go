@@ -45,7 +45,7 @@ func TestWaysIntoThePages(t *testing.T) {
 	keys, err := browser.Run(v.at, browser.Evaluate[string](`document.querySelector("dialog pre").textContent`))
 	v.must(err)
 	v.press("Close")
-	for kind, code := range map[string]string{"webauthn": "", "totp": "", "recovery": strings.Fields(keys)[3]} {
+	for kind, code := range map[string]string{"webauthn": "", "totp": "", "recovery": strings.ToUpper(strings.Fields(keys)[3])} {
 		v.logOut(visitorName)
 		v.signIn(visitorName)
 		v.says("Second factor")

@@ -8,6 +8,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"slices"
+	"strings"
 
 	"etcpve/cfs/format/user"
 )
@@ -71,7 +72,7 @@ func (k Keeper) checkRecovery(ctx context.Context, name, key string) error {
 		if i < 0 || json.Unmarshal(mine[i].Entry, &r) != nil {
 			return false, nil
 		}
-		digest := r.digest(key)
+		digest := r.digest(strings.ToLower(key)) // the keys are hexadecimal, and people copy them from paper
 		at := slices.IndexFunc(r.Entries, func(e *string) bool { return e != nil && hmac.Equal([]byte(*e), []byte(digest)) })
 		if right = at >= 0; !right {
 			return false, nil

@@ -47,11 +47,12 @@ export function useLoad<T>(path: string, values: Values = {}, seconds = 0): Load
 /** The result of a job that takes several requests. It runs now, when the key changes, and when one of the user's actions has ended. */
 export function useResult<T>(job: (() => Promise<T>) | false | undefined, key: unknown = ""): Loaded<T> {
 	const [loaded, set] = useState<{ data?: T; failure?: Refusal }>({});
-	const latest = useRef({ job, again: () => {} }).current;
+	const latest = useRef({ job, again: () => {}, begun: 0, shown: 0 }).current;
 	latest.job = job;
 	useLayoutEffect(() => {
 		let closed = false;
 		latest.again = coalesce(async () => {
+			const turn = ++latest.begun;
 			const now =
 				latest.job &&
 				!closed &&
@@ -59,7 +60,10 @@ export function useResult<T>(job: (() => Promise<T>) | false | undefined, key: u
 					(data) => ({ data }),
 					(e) => ({ failure: refusal(e) }),
 				));
-			if (now && !closed) set(now);
+			// The answer for an earlier key counts too, or none would while the key changes faster than the node answers.
+			if (!now || turn < latest.shown) return;
+			latest.shown = turn;
+			set(now);
 		});
 		latest.again();
 		const unsubscribe = subscribe((s) => s.actions, latest.again);

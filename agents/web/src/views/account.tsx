@@ -82,7 +82,7 @@ export function Account() {
 				offers={[
 					{ name: `+ ${t("webauthn")}`, act: key },
 					{ name: `+ ${t("totp")}`, act: codes },
-					{ name: `+ ${t("recovery")}`, act: recovery },
+					!data?.some((f) => f.type === "recovery") && { name: `+ ${t("recovery")}`, act: recovery },
 				]}
 			>
 				<Table label={t("secondFactor")} rows={data} columns={columns} id={(f) => f.id} />

@@ -130,7 +130,7 @@ function Trend({ of, label }: { of: number[]; label: string }) {
 }
 
 function Tile({ name, view, of, state }: { name: Text; view: string; of: Resource[]; state: Text }) {
-	const count = of.filter((r) => stateOf(r) === state).length;
+	const count = of.filter((r) => (r.type === "node" ? r.status : stateOf(r)) === state).length; // a drained node is online
 	return (
 		<a class="card" href={link(view)}>
 			<h2>{t(name)}</h2>

@@ -281,7 +281,7 @@ export function HA() {
 					),
 					node: (r) => service(r)?.node,
 					state: (r) => valueName("ha.state", textOf(r.state ?? "started").replace("enabled", "started")),
-					why: (r) => whyUnprotected(r) ?? withoutState(reasons[textOf(r.sid)]),
+					why: (r) => whyUnprotected(r) ?? (stateOfService(r) === "unknown" ? "" : withoutState(reasons[textOf(r.sid)])),
 				}}
 				form={{ ...resourceForm, labels: { state: t("requestedState"), why: t("whyThere") } }}
 			/>

@@ -1,14 +1,15 @@
 // The dialog that gives a user or a group all that it takes to run guests in a pool: the pool, templates, storages, a network and a quota.
 
-import { useState } from "preact/hooks";
+import { useLayoutEffect, useState } from "preact/hooks";
 import { ask } from "../api";
 import { choice, listOf, storagesFor } from "../parts/choices";
 import { Ticks } from "../parts/controls";
 import { Dialog, DialogForm, show, useAttempt } from "../parts/dialog";
 import { Field, type FieldProps } from "../parts/field";
 import type { Typed } from "../parts/form";
+import { once, useLoad } from "../parts/load";
 import { begun } from "../parts/task";
-import { onlineNodes, snapshot } from "../store";
+import { guestOf, onlineNodes, snapshot } from "../store";
 import { t } from "../texts";
 
 /** The bridges and VNets of all nodes. */
@@ -28,6 +29,14 @@ const limit = { type: "integer", minimum: 0, optional: 1 };
 
 type Choices = NonNullable<FieldProps["choices"]>;
 
+type Guest = { vmid: number; storages?: string[] };
+
+/** The storages that the templates of a pool have volumes on. */
+function storagesOfTemplates(pool: string | undefined, guests: Guest[]): string[] {
+	const isTemplate = ({ vmid }: Guest) => !!guestOf(vmid)?.template && guestOf(vmid)?.pool === pool;
+	return pool ? [...new Set(guests.filter(isTemplate).flatMap((g) => g.storages ?? []))] : [];
+}
+
 function PoolGrant({ choices, pools, close }: { choices: Choices; pools: Typed[]; close: () => void }) {
 	const [values, setValues] = useState<Typed>({ storages: choices.storages?.[0]?.value ?? "", network: choices.network?.[0]?.value ?? "" });
 	const { busy, failure, attempt } = useAttempt(close);
@@ -38,6 +47,10 @@ function PoolGrant({ choices, pools, close }: { choices: Choices; pools: Typed[]
 		value: values[name] ?? "",
 		set: (value: string) => setValues((old) => ({ ...old, [name]: value })),
 	});
+	const needed = storagesOfTemplates(values.templates, useLoad<Guest[]>("/etcpve/addresses", {}, once).data ?? []);
+	const lacking = needed.filter((id) => !listOf(values.storages).includes(id));
+	// A linked clone is made on the storage of its template.
+	useLayoutEffect(() => field("storages").set([...listOf(values.storages), ...lacking].join(",")), [needed.join()]);
 	const existing = pools.map((pool) => choice(pool.poolid ?? ""));
 	return (
 		<Dialog title={t("givePool")} close={close} manual="etcpve-self-service.7">
@@ -47,6 +60,7 @@ function PoolGrant({ choices, pools, close }: { choices: Choices; pools: Typed[]
 				<Field {...field("poolid")} label={t("pool")} help={t("givePoolName")} suggestions={existing} />
 				<Field {...field("templates")} rule={{ optional: 1 }} label={t("templatePool")} help={t("givePoolTemplates")} suggestions={existing} />
 				<Field {...field("storages")} rule={{ optional: 1 }} label={t("storages")} help={t("givePoolStorages")} control={Ticks} />
+				{lacking.length > 0 && <p class="alert warn">{t("templatesNeedStorages", lacking.join(", "))}</p>}
 				<Field {...field("network")} rule={{ optional: 1 }} label={t("network")} />
 				<p>{t("givePoolQuota")}</p>
 				<Field {...field("guests")} rule={limit} label={t("guests")} />
