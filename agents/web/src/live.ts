@@ -109,7 +109,7 @@ function listen() {
 		if (interrupted) renew();
 		interrupted = false;
 		readTagColours();
-		readAllocations();
+		refreshAllocations();
 	};
 	events.onerror = () => {
 		interrupted = true;
@@ -138,16 +138,18 @@ const readTagColours = coalesce(async () => {
 export const renew = coalesce(async () => {
 	const known = await session.resume().catch(() => undefined); // the next request tells why
 	if (known && known.username === snapshot().session?.username) put({ session: known });
-	readAllocations();
+	refreshAllocations();
 });
 
 /** Finds out where a user may create guests: the ticket only tells whether there is any such place. */
-const readAllocations = coalesce(async () => {
+export async function readAllocations() {
 	if (isRoot() || !may("VM.Allocate")) return put({ allocates: undefined });
 	const held = await ask<Record<string, Record<string, number>>>("GET", "/access/permissions").catch(() => undefined);
 	const paths = Object.keys(held ?? {}).filter((path) => held?.[path]?.["VM.Allocate"] !== undefined);
 	if (held) put({ allocates: paths.some((path) => /^\/(vms|pool)?$/.test(path)) ? undefined : paths.filter((path) => /^\/(vms|pool)\//.test(path)) });
-});
+}
+
+const refreshAllocations = coalesce(readAllocations);
 
 /** Follows the cluster until the returned function is called. A hidden tab asks for nothing and holds no connection. */
 export function follow(): () => void {

@@ -1,6 +1,7 @@
 // What the forms share that make a guest: its VMID and pool, and the view that follows.
 
 import { ask } from "../api";
+import { readAllocations } from "../live";
 import { freePaths } from "../rights";
 import { go } from "../router";
 import { nameOf, snapshot } from "../store";
@@ -19,9 +20,10 @@ function allowedPools(): string[] | undefined {
 
 /** A user who may create guests only in some pools, or only with some VMIDs, begins with one of those: with the pool of the original, if possible. */
 export async function placeOfNewGuest(originalPool = "") {
+	const [next] = await Promise.all([ask("GET", "/cluster/nextid"), readAllocations()]);
 	const pools = allowedPools() ?? [];
 	const pool = pools.includes(originalPool) ? originalPool : (pools[0] ?? "");
-	return { pool, vmid: (!pool && allowed("vms")?.[0]) || String(await ask("GET", "/cluster/nextid")) };
+	return { pool, vmid: (!pool && allowed("vms")?.[0]) || String(next) };
 }
 
 /** Whether there is a free VMID that the user may give to a guest that exists. The right to a pool is not enough for that. */
