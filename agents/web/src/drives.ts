@@ -97,3 +97,10 @@ export function formerSetting(diffs: string[], volume: string): { key: string; v
 /** The key for a volume that is attached: its former one if that is free, else the next on its former bus. */
 export const keyToAttach = (settings: Settings, usual: string, former = "") =>
 	former && !settings[former] ? former : freeKey(settings, former.replace(/\d+$/, "") || usual);
+
+/** The storages that a guest's disks are on, that of its system disk first. */
+export function storagesOfDisks(settings: Settings): string[] {
+	const keys = ["rootfs", ...bootDevices(settings), ...Object.keys(settings).sort()];
+	const disks = keys.filter((key) => (isDrive(key) || /^(rootfs|mp\d+)$/.test(key)) && !isCD(settings[key]));
+	return [...new Set(disks.flatMap((key) => /^([\w.-]+):/.exec(settings[key] ?? "")?.[1] ?? []))];
+}

@@ -2,6 +2,7 @@
 
 import { useState } from "preact/hooks";
 import { ask, explain, fill, type Item, Refusal, type Result, type Values } from "./api";
+import { storagesOfDisks } from "./drives";
 import { configure, guestForm, readConfig } from "./guest-form";
 import type { Offers } from "./parts/actions";
 import { many } from "./parts/bulk";
@@ -123,6 +124,8 @@ export async function clone(g: Resource, entered: Typed = {}) {
 	const states = snapshots.map(({ name }) => (name === "current" ? { value: "", text: t("presentState") } : choice(name)));
 	const cards = Object.keys(config).filter((key) => /^(ipconfig|net)\d+$/.test(key));
 	const addresses = cards.flatMap((key) => String(config[key]).match(/(?<=\bip6?=)[\da-f.:]+(?=\/)/gi) ?? []);
+	const usable = storagesOn(g, g.node).flatMap((s) => s.value || []);
+	const elsewhere = storagesOfDisks(config as Typed).every((storage) => usable.includes(storage)) ? undefined : usable[0];
 	// A linked clone stays on the storage of its template, so a node that cannot read that gets a full one.
 	const body = ({ values, set }: Editor) => (
 		<Part>
@@ -154,7 +157,8 @@ export async function clone(g: Resource, entered: Typed = {}) {
 		body,
 		offers,
 		extra: ({ pool }) => <QuotaLeft pool={pool} />,
-		begin: { newid, pool, ...entered },
+		// A user who may not use the storages of its disks needs copies on another.
+begin: { newid, pool, ...(elsewhere && { full: "1", storage: elsewhere, format: formatOn(elsewhere) }), ...entered },
 		done: (task, { newid }) => showNewGuest(task, newid),
 	});
 }

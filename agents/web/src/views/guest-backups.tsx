@@ -1,7 +1,7 @@
 // The backups of a guest on all nodes, and the actions on a backup wherever it is listed.
 
 import { ask, at } from "../api";
-import { type Settings as Config, isCD, isCloudInit, isDrive, notBackedUp } from "../drives";
+import { type Settings as Config, isCD, isCloudInit, isDrive, notBackedUp, storagesOfDisks } from "../drives";
 import { backUp } from "../guest-backup";
 import { bytes, moment } from "../numbers";
 import { actionColumn, type Offers } from "../parts/actions";
@@ -81,9 +81,9 @@ function Protection({ of: g }: { of: Resource }) {
 /** The storages that a VM's disks were on, and that the user cannot choose on the node. */
 function MissingStorages({ node, backup, usable }: { node: string; backup: string; usable: string[] }) {
 	const saved = useBackedUpSettings(node, backup) ?? {};
-	const disks = Object.keys(saved).filter((key) => isDrive(key) && !isCD(saved[key]) && !notBackedUp(saved).includes(key));
-	const missing = new Set(disks.flatMap((key) => /^([\w.-]+):/.exec(saved[key] ?? "")?.[1] ?? []).filter((storage) => !usable.includes(storage)));
-	return missing.size > 0 ? <p class="alert warn">{t("backupStoragesMissing", [...missing].join(", "))}</p> : null;
+	const restored = Object.fromEntries(Object.entries(saved).filter(([key]) => !notBackedUp(saved).includes(key)));
+	const missing = storagesOfDisks(restored).filter((storage) => !usable.includes(storage));
+	return missing.length > 0 ? <p class="alert warn">{t("backupStoragesMissing", missing.join(", "))}</p> : null;
 }
 
 /** The disks of a VM that a backup has no data for. */

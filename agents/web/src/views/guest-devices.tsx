@@ -14,6 +14,7 @@ import {
 	keyToAttach,
 	lacksBootDisk,
 	movedDisk,
+	storagesOfDisks,
 	usualBus,
 } from "../drives";
 import { configure, guestForm, readConfig } from "../guest-form";
@@ -161,8 +162,7 @@ export async function editSetting(g: Resource, key: string, draft?: string) {
 /** The storage for a guest's new volume: that of its system disk, so that it can still go wherever it could, or else the node's first. */
 function usualStorage(g: Resource, values: Typed): string {
 	const usable = storagesFor(snapshot().resources ?? [], { node: g.node, content: diskContent(g.type) }).map((s) => s.value);
-	const disks = ["rootfs", ...bootDevices(values), ...Object.keys(values).sort()].filter((key) => (isDrive(key) || isMount(key)) && !isCD(values[key]));
-	return disks.map((key) => values[key]?.split(":")[0] ?? "").find((storage) => usable.includes(storage)) ?? usable[0] ?? "";
+	return storagesOfDisks(values).find((storage) => usable.includes(storage)) ?? usable[0] ?? "";
 }
 
 /** The bus of a disk that a VM gets, and whether it boots from that disk. */
