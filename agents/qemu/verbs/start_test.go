@@ -276,6 +276,10 @@ func TestARollbackOfAFrozenVMEnds(t *testing.T) {
 	n.do(Create, 100, blank("freeze", "1", "scsi0", "local:0.0625,format=qcow2")...)
 	n.do(Start, 100)
 	n.do(Snapshot, 100, "snapname", "frozen", "vmstate", "1")
+	n.until("the agent to see that the VM stays paused", func() bool { return n.Said(100).Value("guest") == "paused" })
+	if wanted, err := n.Tree.Text("power/100"); !strings.HasPrefix(wanted, "paused") {
+		t.Errorf("after the snapshot the power file is %q, %v; want paused", wanted, err)
+	}
 	n.do(Rollback, 100, "snapname", "frozen")
 	n.status(100, "prelaunch")
 }

@@ -128,6 +128,9 @@ func (d live) Recover(ctx context.Context) error {
 
 // Save allocates a volume for the state of the machine.
 func (d memory) Save(ctx context.Context, c *guest.Config, snap *guest.Section, name string) error {
+	if err := d.keepFrozen(ctx, c); err != nil {
+		return err
+	}
 	volume, err := AllocState(ctx, d.Catalog, d.Driver.Alloc, c, name)
 	if err != nil {
 		return fmt.Errorf("cannot save the VM's memory: %w", err)
@@ -139,6 +142,19 @@ func (d memory) Save(ctx context.Context, c *guest.Config, snap *guest.Section, 
 	}
 	on.Note(snap)
 	return nil
+}
+
+// keepFrozen pauses, in its power file, a VM that freeze still holds at its start. Saving its state
+// ends QEMU's state prelaunch, and the agent would then let it run.
+func (d memory) keepFrozen(ctx context.Context, c *guest.Config) error {
+	if !c.Main.Bool(c.Kind, "freeze") {
+		return nil
+	}
+	status, err := d.Status(ctx, c.VMID)
+	if err != nil || status != "prelaunch" {
+		return err
+	}
+	return power.Write(d.Tree, c.VMID, power.Paused)
 }
 
 // Begin makes the guest stand still, with its state saved if it is wanted.
