@@ -247,4 +247,5 @@ func (v *visitor) copiesWithinAQuota() {
 	v.onNode(1, "pveagent qm create 165 --name golden --pool team --memory 32 --scsi0 other:0.001,format=qcow2 && pveagent qm template 165")
 	v.does("#/guest/165", "?165 golden", "Clone", "newid=166", "Clone", ".") // the user has no right to the storage other
 	v.saved("nodes/n1/qemu-server/166.conf", "scsi0: local:166/")
+	v.onNode(1, "pveagent qm destroy 165") // its disk is immutable
 }

@@ -158,7 +158,7 @@ export async function clone(g: Resource, entered: Typed = {}) {
 		offers,
 		extra: ({ pool }) => <QuotaLeft pool={pool} />,
 		// A user who may not use the storages of its disks needs copies on another.
-begin: { newid, pool, ...(elsewhere && { full: "1", storage: elsewhere, format: formatOn(elsewhere) }), ...entered },
+		begin: { newid, pool, ...(elsewhere && { full: "1", storage: elsewhere, format: formatOn(elsewhere) }), ...entered },
 		done: (task, { newid }) => showNewGuest(task, newid),
 	});
 }

@@ -46,7 +46,7 @@ const Addresses = ({ at: base, of, needs }: Scope) => (
 			id="name"
 			columns={["name", "cidr", "comment"]}
 			fields={["name", "cidr", "comment"]}
-			edit={{ whole: true }}
+			edit={{ whole: true, rules: { cidr: { optional: 0 } } }}
 		/>
 		<Nested
 			name="ipSets"
