@@ -20,8 +20,8 @@ import (
 // withoutEditForm matches the lists that may be empty: their rows have no form, or need another server.
 var withoutEditForm = regexp.MustCompile(`^(Permissions|Accounts|LVM .*|Directories|ZFS pools): Add$`)
 
-// TestEveryEditForm finds all forms that edit something. It saves each without a change, and then
-// with a change in one field. FIELDS is the number of fields to change in each form.
+// TestEveryEditForm finds all forms that edit something. It saves each without a change, then
+// with a change in one field, and then with that field emptied. FIELDS is the number of fields to change in each form.
 func TestEveryEditForm(t *testing.T) {
 	long.Test(t, "browser", "FIELDS")
 	fields, _ := strconv.Atoi(cmp.Or(os.Getenv("FIELDS"), "1"))
@@ -62,22 +62,27 @@ func (v *visitor) editsWithoutSideEffects(path []string, fields int) {
 	if names := changedFiles(before, v.configuration()); len(names) > 0 {
 		v.Fatalf("a save without a change has changed %v", names)
 	}
-	changed, refusals := map[string]bool{}, []string{}
+	changed, cleared, refusals := map[string]bool{}, map[string]string{}, []string{}
 	for _, one := range alternatives {
 		if changed[one.Name] || withConsequences.MatchString(one.Name) || len(changed) == fields {
 			continue
 		}
-		if refusal := v.changesOnly(path, one, before); refusal != "" {
+		refusal, isClearable := v.changesOnly(path, one, before)
+		if refusal != "" {
 			refusals = append(refusals, one.Name+"="+one.Value+": "+refusal)
 		} else {
 			changed[one.Name] = true
+		}
+		if isClearable {
+			refusal, _ = v.changesOnly(path, alternative{Name: one.Name}, v.configuration())
+			cleared[one.Name] = refusal
 		}
 		v.restore(before)
 	}
 	if len(changed) == 0 && len(refusals) > 0 {
 		v.Errorf("every change is refused:\n%s", strings.Join(refusals, "\n"))
 	}
-	v.Logf("changed %v; refused %q", slices.Sorted(maps.Keys(changed)), refusals)
+	v.Logf("changed %v; emptied, with its refusal: %q; refused %q", slices.Sorted(maps.Keys(changed)), cleared, refusals)
 }
 
 // openForm returns what the form at the end of a path shows.
@@ -88,8 +93,8 @@ func (v *visitor) openForm(path []string) map[string]string {
 }
 
 // changesOnly saves a form with one change, unless that is refused. One value in one file has to
-// change, and the form has to open again as it was saved.
-func (v *visitor) changesOnly(path []string, one alternative, before map[string]string) (refusal string) {
+// change, and the form has to open again as it was saved. The field is clearable if it then has a value that it may lose.
+func (v *visitor) changesOnly(path []string, one alternative, before map[string]string) (refusal string, isClearable bool) {
 	old := v.openForm(path)[one.Name]
 	callExplorer[browser.Void](v, "fill", one.Name, one.Value)
 	want := callExplorer[map[string]string](v, "shown")
@@ -97,18 +102,21 @@ func (v *visitor) changesOnly(path []string, one alternative, before map[string]
 	after := v.configuration()
 	names := changedFiles(before, after)
 	if refusal != "" {
-		if len(names) > 0 {
-			v.Errorf("%v is refused (%s) and has changed %v", one, refusal, names)
+		if len(names) > 0 || parserWords.MatchString(refusal) {
+			v.Errorf("%v is refused with %q and has changed %v; want the user's words and no change", one, refusal, names)
 		}
-		return refusal
+		return refusal, false
 	}
 	if len(names) != 1 {
 		v.Errorf("%v has changed the files %v, want one", one, names)
-		return ""
+		return "", false
 	}
 	gone, come := changedLines(before[names[0]], after[names[0]])
 	if before[names[0]] != "" && !isOneValue(gone, come, old, one.Value) {
 		v.Errorf("%v has changed more than its value in %s: from %q to %q", one, names[0], gone, come)
+	}
+	if isLineGone := one.Value == "" && len(come) == 0; isLineGone && !v.reach(path) {
+		return "", false // a device has gone with its only value
 	}
 	got := v.openForm(path)
 	for name, value := range want {
@@ -117,19 +125,25 @@ func (v *visitor) changesOnly(path []string, one alternative, before map[string]
 			v.Errorf("after %v, %s shows %q, want %q", one, name, shown, value)
 		}
 	}
-	return ""
+	return "", got[one.Name] != "" && callExplorer[bool](v, "mayBeEmpty", one.Name)
 }
 
-// volatile matches the files that agents write by themselves.
-var volatile = regexp.MustCompile(`^\.|^priv/(lock|inventory)|/tasks$|_status$|-state\.json$|^power$|\.tmp\.|^(local|qemu-server|lxc|openvz)$`)
+// parserWords are those of the API's refusals that no form may show.
+var parserWords = regexp.MustCompile(`invalid format|format error|regex pattern|property is|missing property|type check`)
 
-// configuration returns the text of each file of the tree, the node's staged interfaces, and the notes of backups.
+// volatile matches the files that agents write by themselves.
+var volatile = regexp.MustCompile(`^\.|^priv/(lock|inventory|last-use)|/tasks$|_status$|-state\.json$|^power$|\.tmp\.|^(local|qemu-server|lxc|openvz)$`)
+
+// configuration returns the text of each file of the tree, the node's staged interfaces, and the notes and protection of backups.
 func (v *visitor) configuration() map[string]string {
 	notes, err := filepath.Glob(v.dir + "/shared/dump/*.notes")
 	v.must(err)
 	files := map[string]string{}
 	for _, name := range append(notes, "/etc/network/interfaces.new") {
 		files["../.."+name] = v.read("../.." + name)
+	}
+	for _, marker := range v.glob(v.dir + "/shared/dump/*.protected") {
+		files["../.."+marker] = "protected" // the file is empty
 	}
 	v.must(fs.WalkDir(v.tree, ".", func(name string, e fs.DirEntry, err error) error {
 		switch isVolatile := name != "." && volatile.MatchString(name); {

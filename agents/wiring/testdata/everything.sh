@@ -16,6 +16,7 @@ done
 pvesh create /cluster/mapping/dir --id media --map node=n1,path=/run/etcpve
 pvesh create /cluster/mapping/pci --id gpu --map node=n1,path=0000:77:00.0,id=1234:5678
 pvesh create /cluster/mapping/usb --id stick --map node=n1,id=1234:5678
+pvesh create /cluster/multipath/wwid --wwid 3600a0980 --alias first
 pvesh create /cluster/qemu/custom-cpu-models --cputype old --reported-model kvm64
 # A name that explorer.js tries in text fields, so that a guest can use them.
 pvesh create /etcpve/profiles/vm --id probe --cores 1
@@ -126,6 +127,10 @@ prune: thin
 	schedule 2099-01-01
 	storage far
 	prune-backups keep-weekly=8
+
+update: fresh
+	schedule 2099-01-01
+	vmid 113
 
 snapshot: often
 	schedule 2099-01-01

@@ -117,6 +117,12 @@ window.explorer = new (class {
 		];
 	}
 
+	mayBeEmpty(name) {
+		const field = this.fields().find((one) => one.name === name);
+		if (field.required || /^(checkbox|color)$/.test(field.type)) return false;
+		return !field.options || [...field.options].some((o) => o.value === "");
+	}
+
 	async fill(name, value) {
 		const field = this.fields().find((one) => one.name === name);
 		if (field.type === "checkbox") field.click();
