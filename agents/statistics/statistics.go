@@ -52,6 +52,7 @@ type Agent struct {
 
 	mu            sync.Mutex       // guards storagePoints
 	storagePoints map[string]point // the last of each storage, for metric servers
+	answeredAt    sync.Map         // the time of the last sample, by the ID of each storage that has not failed since
 	sending       sync.Map         // has the IDs of the metric servers that are being sent to
 	wg            sync.WaitGroup   // of storages and sensors that are asked
 
@@ -140,13 +141,24 @@ func (a *Agent) askStorages(ctx context.Context, now time.Time) {
 			a.mu.Lock()
 			a.storagePoints[c.ID] = storagePoint(a.Node, c, status, err == nil, now)
 			a.mu.Unlock()
-			if err != nil {
-				return // the storages' own agent says so
-			}
-			s := sample.Storage{Node: a.Node, ID: c.ID, Time: now, Total: sample.Count(status.Total), Used: sample.Count(status.Used)}
-			if err := a.publish([]string{s.Line()}); err != nil {
-				a.Log.Debug("cannot publish the usage of a storage", "storage", c.ID, "err", err)
-			}
+			a.publishStorage(c.ID, now, status, err)
 		})
+	}
+}
+
+// publishStorage publishes the usage of a storage. The first failure withdraws the values of its last sample,
+// which keeps its time: alerts go by how long a storage has not answered.
+func (a *Agent) publishStorage(id string, now time.Time, status storage.Status, failure error) {
+	s := sample.Storage{Node: a.Node, ID: id, Time: now}
+	if failure == nil {
+		a.answeredAt.Store(id, now)
+		s.Total, s.Used = sample.Count(status.Total), sample.Count(status.Used)
+	} else if last, hadAnswered := a.answeredAt.LoadAndDelete(id); hadAnswered {
+		s.Time = last.(time.Time)
+	} else {
+		return // the storages' own agent reports the failure
+	}
+	if err := a.publish([]string{s.Line()}); err != nil {
+		a.Log.Debug("cannot publish the usage of a storage", "storage", id, "err", err)
 	}
 }

@@ -141,3 +141,20 @@ func TestNothingIsLostWhenTheAgentEnds(t *testing.T) {
 		t.Errorf("the file of the node: %v\n%s", err, out)
 	}
 }
+
+func TestAStorageThatFailsLosesTheValuesOfItsSample(t *testing.T) {
+	a := New(Options{Node: "n1"})
+	var got []string
+	a.publish = func(lines []string) error {
+		got = append(got, lines...)
+		return nil
+	}
+	broken := errors.New("not mounted")
+	for round, failure := range []error{broken, nil, broken, broken, nil} {
+		a.publishStorage("usb", time.Unix(int64(1000+10*round), 0), storage.Status{Total: 9, Used: 4}, failure)
+	}
+	const want = "pve-storage-9.0/n1/usb:1010:9:4\npve-storage-9.0/n1/usb:1010:U:U\npve-storage-9.0/n1/usb:1040:9:4\n"
+	if strings.Join(got, "") != want {
+		t.Errorf("got the samples %q, want %q", got, want)
+	}
+}

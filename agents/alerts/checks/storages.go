@@ -12,6 +12,7 @@ import (
 	"etcpve/agents/alerts/problem"
 	"etcpve/agents/kit/method"
 	"etcpve/agents/kit/reconcile"
+	"etcpve/agents/kit/sample"
 	"etcpve/agents/kit/zfsmodule"
 	"etcpve/agents/storage"
 	"etcpve/agents/storage/mounts"
@@ -28,7 +29,7 @@ func (o Options) storages(_ context.Context, s *Snapshot) (all []problem.Finding
 	kept := o.keptVolumes()
 	for _, c := range s.Storages {
 		usage, state := s.Samples.Storages[o.Node+"/"+c.ID], status.Value("storage "+c.ID)
-		answers := s.Now.Sub(usage.Time) < staleSample
+		answers := usage.Total != (sample.Value{}) && s.Now.Sub(usage.Time) < staleSample
 		name := fmt.Sprintf("Storage '%s' on node %s", c.ID, o.Node)
 		all = append(all, o.inactiveStorage(s, c, status)...)
 		path := problem.Problem{Condition: problem.StoragePathMissing, Node: o.Node, Storage: c.ID}

@@ -95,7 +95,7 @@ func (i Inventory) Guest(g layout.Guest) method.Record {
 // Checkmk reads nothing of a cluster that has a storage of another type.
 var standInTypes = map[string]string{"datastore": "pbs", "s3": "pbs", "glusterfs": "dir"}
 
-// maxSampleLag is how much older than its node's a storage's sample may be. A storage that fails or hangs
+// maxSampleLag is how much older than its node's a storage's sample may be. A storage that hangs
 // gets no new ones, and its last one would stay for five minutes.
 const maxSampleLag = 45 * time.Second
 
@@ -106,7 +106,7 @@ func (i Inventory) Storage(c *storage.Config, node string) method.Record {
 	if standIn := standInTypes[c.Type]; standIn != "" {
 		r["plugintype"], r["subtype"] = standIn, c.Type
 	}
-	if s, known := i.samples.Storages[node+"/"+c.ID]; known && i.samples.Nodes[node].Time.Sub(s.Time) < maxSampleLag {
+	if s := i.samples.Storages[node+"/"+c.ID]; s.Total != (sample.Value{}) && i.samples.Nodes[node].Time.Sub(s.Time) < maxSampleLag {
 		r["status"], r["disk"], r["maxdisk"] = "available", s.Used, s.Total
 	}
 	return r

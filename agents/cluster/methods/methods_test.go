@@ -85,6 +85,25 @@ func TestANewGuestIsListedWithItsSettingsBeforeItsNextSample(t *testing.T) {
 	}
 }
 
+func TestAStorageIsAvailableOnlyWithAFreshMeasurement(t *testing.T) {
+	tree, s := serve(t)
+	at := time.Unix(1700000000, 0)
+	for _, c := range []struct {
+		sample sample.Storage
+		want   string
+	}{
+		{sample.Storage{Time: at, Total: sample.Count(0), Used: sample.Count(3)}, "available"}, // a bucket has no size
+		{sample.Storage{Time: at}, "unknown"},
+		{sample.Storage{Time: at.Add(-time.Minute), Total: sample.Count(9), Used: sample.Count(3)}, "unknown"},
+	} {
+		c.sample.Node, c.sample.ID = "n1", "local"
+		tree.Put(".rrd", sample.Node{Name: "n1", Time: at}.Line()+c.sample.Line())
+		if _, body := s.Send("GET", "/api2/json/cluster/resources?type=storage", resttest.Root, nil); !strings.Contains(body, `"status":"`+c.want+`"`) {
+			t.Errorf("after %q: got %s, want the status %s", c.sample.Line(), body, c.want)
+		}
+	}
+}
+
 func TestAPluginTypeIsOneOfProxmoxVE(t *testing.T) {
 	for _, c := range []struct{ kind, settings, want string }{
 		{"datastore", "path /x", "pbs"},
