@@ -11,7 +11,7 @@ const exitExt = "exit"
 // An Exit says why a container has stopped by itself. It outlasts the container's record.
 type Exit struct {
 	Failure string `json:"failure"` // "" if its program has succeeded
-	Power   string `json:"power"` // identifies the write of "stopped" that followed; any later write makes the Exit obsolete
+	Power   string `json:"power"`   // identifies the write of "stopped" that followed; any later write makes the Exit obsolete
 }
 
 // SaveExit notes that a container has stopped by itself.
