@@ -91,7 +91,7 @@ func TestEnrolledFirmwareStartsWhatTheNewKeySigned(t *testing.T) {
 		t.Errorf("the start has no warning about the old certificates:\n%s", log)
 	}
 	n.shell(100, "", "Access Denied")
-	n.refuse("VM 100 is running", Enroll, 100)
+	n.refuse("VM 100 is running: shut it down first", Enroll, 100)
 	n.do(Stop, 100)
 	n.status(100, "stopped")
 	log := n.do(Enroll, 100)
